@@ -6,6 +6,7 @@ mod directory;
 mod dns_warnings;
 pub(crate) mod join_state;
 pub(crate) mod json;
+pub(crate) mod mirror;
 pub(crate) mod registration;
 mod snapshots;
 mod target;

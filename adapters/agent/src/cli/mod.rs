@@ -166,6 +166,13 @@ const COMMANDS: &[Command] = &[
     ),
     client!(
         Own,
+        migrate::services::Flags,
+        migrate::services::run,
+        "migrate services",
+        "Imports services that were registered with Consul"
+    ),
+    client!(
+        Own,
         migrate::verify::Flags,
         migrate::verify::run,
         "migrate verify",

@@ -11,12 +11,13 @@ use tidings_core::registry::check::Health;
 use tidings_core::registry::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
 
 use super::api::{System, nullable};
+pub(super) use crate::catalog::mirror::MIRROR_PREFIX;
 use crate::store::announce::is_reserved;
 
 /// The metadata key of a copy. Its value is the system that has the original.
 const COPY_MARK: &str = "tidings-mirror";
-/// Starts the ID of a copy's check, and the reason of mirrored maintenance.
-pub(super) const MIRROR_PREFIX: &str = "tidings-mirror:";
+/// The notes that `migrate services` gives to a copy's check when it replaces the copy.
+pub(super) const IMPORT_NOTES: &str = "Imported by `tidings migrate services`";
 
 /// Deserializes from a response, and serializes as a registration.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -32,6 +33,8 @@ pub(super) struct Instance {
     tags: Vec<String>,
     address: String,
     port: i64,
+    #[serde(deserialize_with = "nullable", skip_serializing)]
+    ports: Vec<Value>,
     #[serde(skip_serializing_if = "String::is_empty")]
     socket_path: String,
     #[serde(deserialize_with = "nullable", skip_serializing_if = "BTreeMap::is_empty")]
@@ -54,6 +57,13 @@ impl Instance {
 
     pub(super) fn is_mesh(&self) -> bool {
         self.kind == "connect-proxy" || self.kind.ends_with("-gateway")
+    }
+
+    /// Why Tidings cannot have this instance.
+    pub(super) fn unsupported(&self) -> Option<&'static str> {
+        let needs_ports = self.ports.len() > usize::from(self.port != 0);
+        let mesh = self.is_mesh().then_some("Tidings has no service mesh");
+        mesh.or(needs_ports.then_some("Tidings has no named ports"))
     }
 
     pub(super) fn to_copy(&self, origin: System) -> Instance {
@@ -101,15 +111,15 @@ pub(super) struct Check {
     pub(super) node: String,
     #[serde(rename = "CheckID")]
     pub(super) id: String,
-    name: String,
+    pub(super) name: String,
     status: String,
     pub(super) notes: String,
-    output: String,
+    pub(super) output: String,
     /// Empty for a node check.
     #[serde(rename = "ServiceID")]
     pub(super) service_id: String,
     #[serde(rename = "Type")]
-    kind: String,
+    pub(super) kind: String,
     /// Passed on unchanged, for programs such as consul-esm.
     #[serde(deserialize_with = "nullable")]
     definition: Map<String, Value>,
@@ -127,6 +137,10 @@ impl Check {
     /// Whether this check carries the health of a copy.
     pub(super) fn is_mirrored_health(&self) -> bool {
         self.id.strip_prefix(MIRROR_PREFIX) == Some(&self.service_id)
+    }
+
+    pub(super) fn is_import_mark(&self) -> bool {
+        self.is_mirrored_health() && self.notes == IMPORT_NOTES
     }
 
     /// Whether the mirror created this check.
@@ -162,6 +176,15 @@ impl Registrations {
     /// The checks of an instance, or of the node if `id` is empty.
     pub(super) fn checks(&self, id: &str) -> std::slice::Iter<'_, Check> {
         self.checks.get(id).map(Vec::as_slice).unwrap_or_default().iter()
+    }
+
+    pub(super) fn all_checks(&self) -> impl Iterator<Item = &Check> {
+        self.checks.values().flatten()
+    }
+
+    /// The mirror's check of an instance.
+    pub(super) fn mirrored_health(&self, id: &str) -> Option<&Check> {
+        self.checks(id).find(|check| check.is_mirrored_health())
     }
 
     /// The instance with this ID, unless it is a copy.

@@ -1,7 +1,7 @@
 //! Decides what the mirror changes at one agent.
 //!
-//! The plan depends only on what the two agents have, so a restarted mirror continues where the last one stopped. Nothing
-//! with a mark is ever a source, which rules out loops.
+//! The plan depends only on what the two agents have, so a restarted mirror continues where the last one stopped. A copy
+//! is never a source, which rules out loops.
 
 use std::fmt;
 
@@ -9,12 +9,39 @@ use tidings_core::registry::check::Health;
 
 use super::api::System;
 use super::instance::{Check, Instance, MIRROR_PREFIX, Registrations, worst};
+use crate::catalog::mirror::{listed_checks, notes};
+
+/// A copy as the mirror registers it.
+#[derive(Debug, PartialEq)]
+pub(super) struct Duplicate {
+    pub(super) instance: Instance,
+    pub(super) health: Health,
+    /// The notes of its check.
+    pub(super) notes: String,
+}
+
+impl Duplicate {
+    fn of(original: &Instance, source: &Registrations, target: System) -> Box<Duplicate> {
+        let checks = || source.checks(&original.id);
+        let own = checks().filter(|it| !it.is_mirrored() && !it.is_maintenance());
+        Box::new(Duplicate {
+            instance: original.to_copy(target.other()),
+            // An instance that has just replaced a copy may have no other check than the mirror's yet.
+            health: worst(checks().filter(|it| !(it.is_mirrored() && it.is_maintenance()))),
+            notes: notes(&own.map(|it| (it.id.clone(), it.kind.clone())).collect()),
+        })
+    }
+}
 
 #[derive(Debug, PartialEq)]
 pub(super) enum Action {
     SetHealth(Health),
     /// Creates or replaces a copy.
-    Register(Box<Instance>, Health),
+    Register(Box<Duplicate>),
+    /// Replaces a native registration with a copy, and removes the checks with these IDs.
+    Retire(Box<Duplicate>, Vec<String>),
+    /// Sends a heartbeat to a TTL check that both agents have.
+    Forward(Health),
     Remove,
     /// Removes the mirror's check from a native registration that has replaced a copy.
     Release,
@@ -25,7 +52,7 @@ pub(super) enum Action {
 #[derive(Debug, PartialEq)]
 pub(super) struct Change {
     pub(super) target: System,
-    /// The ID of an instance. It is empty for the node.
+    /// The ID of an instance, or of a check for [`Action::Forward`]. It is empty for the node.
     pub(super) id: String,
     pub(super) action: Action,
 }
@@ -36,7 +63,17 @@ impl fmt::Display for Change {
         let name = if id.is_empty() { "the node".to_owned() } else { format!("{id:?}") };
         match action {
             Action::SetHealth(health) => write!(f, "mark {name} as {} in {target}", health.as_str()),
-            Action::Register(_, health) => write!(f, "copy {name} to {target} ({})", health.as_str()),
+            Action::Register(copy) => write!(f, "copy {name} to {target} ({})", copy.health.as_str()),
+            Action::Retire(..) => {
+                write!(
+                    f,
+                    "replace {name} in {target} with a copy, because it has moved to {}",
+                    target.other()
+                )
+            }
+            Action::Forward(health) => {
+                write!(f, "forward the heartbeats of check {name} to {target} ({})", health.as_str())
+            }
             Action::Remove => write!(f, "remove the copy of {name} from {target}"),
             Action::Release => {
                 write!(f, "remove the mirror's check from {name}, which is now native in {target}")
@@ -50,7 +87,7 @@ impl fmt::Display for Change {
 #[derive(Default)]
 pub(super) struct Plan {
     pub(super) changes: Vec<Change>,
-    /// Heartbeats for the copies that are up to date.
+    /// The registrations of the copies that are up to date, and need only a heartbeat.
     pub(super) renewals: Vec<Change>,
 }
 
@@ -58,19 +95,22 @@ impl Plan {
     /// Plans for the agent of `target`, which has `present`. `source` is `None` while the other agent is unreachable.
     pub(super) fn add(&mut self, target: System, present: &Registrations, source: Option<&Registrations>) {
         let change = |id: &str, action| Change { target, id: id.to_owned(), action };
-        let shown = |id: &str| present.checks(id).find(|it| it.is_mirrored_health()).map(Check::health);
+        let shown = |id: &str| present.mirrored_health(id).map(Check::health);
         for id in present.instances.keys().filter(|id| present.native(id).is_some() && shown(id).is_some()) {
             self.changes.push(change(id, Action::Release));
         }
         let Some(source) = source else { return };
-        let original = |id: &str| source.native(id).filter(|instance| !instance.is_mesh());
+        let original = |id: &str| source.native(id).filter(|instance| instance.unsupported().is_none());
         for id in source.instances.keys().filter(|id| present.native(id).is_none()) {
             let Some(original) = original(id) else { continue };
-            let health = worst(source.checks(id).filter(|check| !check.is_mirrored()));
-            let is_current = present.instances.get(id).is_some_and(|it| it.differences(original).is_empty());
+            let copy = Duplicate::of(original, source, target);
+            let health = copy.health;
+            let has_other_checks = |it: &Check| it.notes != copy.notes && listed_checks(&it.notes).is_some();
+            let is_current = present.instances.get(id).is_some_and(|it| it.differences(original).is_empty())
+                && !present.mirrored_health(id).is_some_and(has_other_checks);
             match shown(id) {
                 Some(old) if is_current && old == health => {
-                    self.renewals.push(change(id, Action::SetHealth(health)))
+                    self.renewals.push(change(id, Action::Register(copy)))
                 }
                 Some(_) if is_current => self.changes.push(change(id, Action::SetHealth(health))),
                 old => {
@@ -78,8 +118,7 @@ impl Plan {
                     if old.is_some_and(|old| old < health) {
                         self.changes.push(change(id, Action::SetHealth(health)));
                     }
-                    self.changes
-                        .push(change(id, Action::Register(original.to_copy(target.other()).into(), health)));
+                    self.changes.push(change(id, Action::Register(copy)));
                 }
             }
         }
@@ -97,6 +136,22 @@ impl Plan {
         }
         self.changes.extend(maintenance("", target, present, source).map(|action| change("", action)));
     }
+}
+
+/// Retires the registration in `target` that an application has left behind, unless it is gone already. Otherwise, the
+/// mirror would copy that registration back once the application deregisters.
+pub(super) fn retirement(
+    id: &str,
+    target: System,
+    present: &Registrations,
+    source: &Registrations,
+) -> Option<Change> {
+    let successor =
+        source.native(id).filter(|it| it.unsupported().is_none() && present.native(id).is_some())?;
+    let checks = present.checks(id).filter(|it| !it.is_mirrored() && !it.is_maintenance());
+    let action =
+        Action::Retire(Duplicate::of(successor, source, target), checks.map(|it| it.id.clone()).collect());
+    Some(Change { target, id: id.to_owned(), action })
 }
 
 /// Maintenance is mirrored separately from the instance, because a service from a file is native in both agents.

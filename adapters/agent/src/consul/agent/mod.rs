@@ -40,7 +40,7 @@ pub(super) const VERSION: &str = "1.8.7";
 const BUILD: &str = "1.8.7:";
 
 /// The agent's identity, configuration and counters.
-pub(super) async fn itself(api: &ConsulApi, _: &Request) -> Response {
+pub(super) async fn itself(api: &ConsulApi, request: &Request) -> Response {
     let node = api.control.node();
     let (config, name) = (node.config().clone(), api.name().to_owned());
     let id = config.registry.node.as_ref().map(|info| info.id.to_string()).unwrap_or_default();
@@ -57,6 +57,7 @@ pub(super) async fn itself(api: &ConsulApi, _: &Request) -> Response {
         (meta, own.map_or(0, |it| it.services().count()), own.map_or(0, |it| it.checks().count()))
     };
     let stats = node.stats().await.unwrap_or_default();
+    let configured = services::configured(api, &request.caller).await;
     let (is_server, leader) = (role::is_server(api), role::is_leader(api).to_string());
     let datacenters = 1 + api.federation.routes().by_distance().len();
     Response::json(json!({
@@ -86,6 +87,8 @@ pub(super) async fn itself(api: &ConsulApi, _: &Request) -> Response {
             "SerfBindAddrLAN": format!("tcp://{bind}"),
             "SerfPortLAN": bind.port(),
             "ServerMode": is_server,
+            // `migrate mirror` reads this.
+            "Services": configured,
             "Version": VERSION,
         },
         "Coord": coordinate.as_ref().map(json::coordinate),

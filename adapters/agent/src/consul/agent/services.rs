@@ -11,6 +11,7 @@ use tidings_core::CommandError;
 use tidings_core::registry::catalog::{CatalogEntry, Node};
 use tidings_core::registry::check::Health;
 use tidings_core::registry::command::{RegistryCommand, RegistryError};
+use tidings_core::registry::record::Kind;
 use tidings_core::registry::service::Text;
 use tidings_core::registry::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
 use tidings_tokio::Error;
@@ -20,7 +21,7 @@ use super::role::is_catalog_only;
 use crate::access::{Caller, Denied, Level, Resource};
 use crate::catalog::decode::Fields;
 use crate::catalog::registration::{self, RegistrationError};
-use crate::catalog::{Watch, json, unsupported, warnings};
+use crate::catalog::{Watch, json, mirror, unsupported, warnings};
 use crate::consul::api::ConsulApi;
 use crate::consul::authorize;
 use crate::consul::catalog::reading::ListFilter;
@@ -78,8 +79,9 @@ pub(crate) fn refusal(api: &ConsulApi, error: &RegistryError) -> Response {
 
 pub(crate) async fn register_service(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let fields = Fields::parse(&request.body).map_err(RegistrationError::Body)?;
-    let registration::Registration { id, service, checks, unsupported } =
+    let registration::Registration { id, service, mut checks, unsupported } =
         registration::own_service(fields, api.registry.allowed)?;
+    own(api, |node| mirror::inherit_status(node, &mut checks));
     let replace_checks = request.params.get("replace-existing-checks").is_some_and(is_on);
     let warnings = [registration::reject(unsupported)?, warnings(&service)].concat();
     let answer =
@@ -95,7 +97,8 @@ fn is_on(text: &str) -> bool {
 
 pub(crate) async fn register_check(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let fields = Fields::parse(&request.body).map_err(RegistrationError::Body)?;
-    let (spec, unsupported) = registration::lone_check(fields, api.registry.allowed)?;
+    let (mut spec, unsupported) = registration::lone_check(fields, api.registry.allowed)?;
+    own(api, |node| mirror::inherit_status(node, std::slice::from_mut(&mut spec)));
     let warnings = registration::reject(unsupported)?;
     Ok(run_command(api, &request.caller, RegistryCommand::RegisterCheck(spec))
         .await
@@ -200,6 +203,20 @@ pub(crate) async fn services(api: &ConsulApi, request: &Request) -> Result<Respo
         response::written(&services.collect::<BTreeMap<_, _>>())
     });
     Ok(Response::written(all.unwrap_or_else(|| "{}".into())))
+}
+
+/// The instances that configuration files define, for `DebugConfig.Services`.
+pub(super) async fn configured(api: &ConsulApi, caller: &Caller) -> Option<Vec<Value>> {
+    let all = own(api, |node| node.services().cloned().collect()).unwrap_or_default();
+    let from_files = inspect_each(api.catalog.node(), all, |node, entry: CatalogEntry| {
+        (!node.is_registered_by_client(Kind::Service, entry.id())).then_some(entry)
+    });
+    let describe = |entry: &CatalogEntry| {
+        let (id, name) = (&**entry.id(), &*entry.record().service()?.name);
+        (!is_reserved(id) && !is_catalog_only(api, id) && caller.sees(Resource::Service, name))
+            .then(|| json!({ "ID": id, "Name": name }))
+    };
+    Some(from_files.await.ok()?.iter().filter_map(describe).collect())
 }
 
 fn one(api: &ConsulApi, caller: &Caller, id: &str) -> Result<Option<Value>, Denied> {
