@@ -118,7 +118,7 @@ impl Control {
     ) -> impl Future<Output = ()> + use<> {
         self.0.backend.get_or_init(|| backend.map(Arc::downgrade).unwrap_or_default());
         self.0.store.start(
-            catalog,
+            (catalog, Arc::clone(&self.0.join_state)),
             backend.map(|it| Arc::clone(it) as _),
             single,
             dev,
@@ -244,7 +244,10 @@ impl Control {
     }
 
     pub(crate) fn stops_instead_of_leaving(&self) -> bool {
+        let (backend, name) = (self.backend(), &self.0.node.config().name);
+        let replica = backend.as_deref().and_then(StoreBackend::replicated);
         self.0.keeps_store.load(Ordering::Relaxed) && self.0.store.hosts_needed_store()
+            || replica.is_some_and(|it| it.is_only_server(name))
     }
 
     /// Leaves without asking the store's leader.

@@ -9,7 +9,7 @@ use tidings_core::store::{Change, Store};
 use tokio::sync::oneshot;
 
 use crate::space::Space;
-use crate::status::{Advert, Cluster};
+use crate::status::{Advert, Cluster, voters_for};
 
 /// The result of an operation of a [`Host`].
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -21,6 +21,10 @@ pub struct Settings {
     pub node: String,
     /// The number of voters that the store should have: 3 or 5, or 1 after it has shrunk.
     pub voters: u8,
+    /// See [`Advert::bootstrap_expect`].
+    pub bootstrap_expect: Option<u8>,
+    /// See [`Advert::is_elastic`].
+    pub is_elastic: bool,
     /// Whether this agent may take part in creating a new store.
     pub bootstrap: bool,
     /// Identifies the `store_key` without revealing it. Empty if there is no key.
@@ -40,12 +44,20 @@ impl Settings {
         Settings {
             node: node.to_owned(),
             voters,
+            bootstrap_expect: None,
+            is_elastic: false,
             bootstrap: true,
             key_fingerprint: String::new(),
             predecessors: Vec::new(),
             heartbeat: Duration::from_millis(100),
             compact_bytes: 4 << 20,
         }
+    }
+
+    /// The size to which a store with one voter grows in its first step, at least.
+    pub(crate) fn first_size(&self) -> usize {
+        let servers = self.bootstrap_expect.filter(|_| self.is_elastic);
+        servers.map_or(self.voters, |servers| voters_for(servers.into())).into()
     }
 
     pub(crate) fn size_max(&self, capacity: u64) -> u64 {
@@ -149,6 +161,8 @@ pub trait Host: Send + Sync + 'static {
     fn cluster(&self) -> Cluster;
     /// Whether gossip knows another live member.
     fn has_joined(&self) -> bool;
+    /// Whether another node has left the cluster or was removed from it, as opposed to having failed.
+    fn has_left(&self, node: &str) -> bool;
     /// Publishes a changed advert.
     fn advertise(&self, advert: &Advert);
 

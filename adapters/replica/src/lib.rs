@@ -41,6 +41,9 @@
 //!   returned with a new replica ID, 20 heartbeats are enough. Without a spare, nothing changes.
 //! - **Recovery** happens only at an operator's request.
 //!
+//! Servers in Consul mode are *elastic*: they configure no N. If all voters are, the store grows with the number of servers,
+//! and shrinks only when voters leave the cluster.
+//!
 //! An agent picks a new random replica ID each time it becomes a spare, so an empty disk never votes in the place of a
 //! lost one.
 //!
@@ -108,7 +111,10 @@ pub use self::{
     server::Rejected,
     snapshot::is_replica_file,
     space::{Room, Size, Space},
-    status::{Advert, Cluster, Compared, Contact, MemberState, Peer, Quorum, Role, Status, StoreName},
+    status::{
+        Advert, Cluster, Compared, Contact, MemberState, Peer, Quorum, Role, Status, StoreName, VOTERS_MAX,
+        voters_for,
+    },
 };
 #[cfg(feature = "testing")]
 #[doc(hidden)]

@@ -72,6 +72,8 @@ pub(crate) enum Ended {
     Diverged(Comparison),
     /// This node runs the same replica.
     Cloned(String),
+    /// Its store is empty, and this node leads the one that the cluster uses.
+    Superfluous(String),
     Failed(io::Error),
     Stopped,
 }
@@ -174,6 +176,7 @@ pub(crate) async fn run(shared: &Arc<Shared>, loaded: Loaded) -> Ended {
         error = member.lead_when_elected() => Ended::Failed(error),
         keeps_files = member.wait_until_removed() => Ended::Removed { keeps_files },
         ended = audit::run(&member) => ended,
+        leader = membership::superfluous::wait(&member) => Ended::Superfluous(leader),
         never = member.compact() => match never {},
         () = member.hand_over_on_stop() => Ended::Stopped,
     };
@@ -351,10 +354,14 @@ impl Member {
         });
         let open = async {
             // A spare joins only one store, so two bootstraps cannot both get this far with fewer than 2N agents.
+            let settings = &self.shared.settings;
+            // Servers may expect different numbers. The founder's has applied to the step from one voter to several.
+            let needed =
+                settings.first_size().min(if settings.bootstrap_expect.is_some() { 2 } else { usize::MAX });
             while self.machine.is_new() {
                 let membership = self.metrics().committed_membership_config;
                 let voters = membership.get_joint_config();
-                if voters.len() > 1 || voters[0].len() < usize::from(self.shared.settings.voters) {
+                if voters.len() > 1 || voters[0].len() < needed {
                     sleep(self.shared.settings.heartbeat).await;
                 } else if leader.initialize().await.is_err() {
                     return;

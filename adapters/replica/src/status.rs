@@ -2,6 +2,19 @@
 
 use serde::{Deserialize, Serialize};
 
+/// The most voters of an elastic store. With their replacements, they fit into a membership that version 0.3.0 can read.
+pub const VOTERS_MAX: u8 = 9;
+
+/// The number of voters of an elastic store with this many servers. An even number tolerates no more failures than one
+/// voter fewer, so the extra server is more useful as a spare. Two servers both vote, so that there are two copies.
+#[must_use]
+pub fn voters_for(servers: usize) -> u8 {
+    match u8::try_from(servers).unwrap_or(u8::MAX).min(VOTERS_MAX) {
+        2 => 2,
+        servers => servers.saturating_sub(1) | 1,
+    }
+}
+
 /// The identity of a store.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -40,11 +53,23 @@ pub struct Advert {
     pub is_disputed: bool,
     /// How many copies it has set aside because they differed from the store.
     pub diverged_copies: u8,
+    /// Set for a server in Consul mode: how many spares it needs to create a store. With 0, it never creates one, but
+    /// counts toward the number that another server needs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bootstrap_expect: Option<u8>,
+    /// It asks for as many voters as there are servers, so `voters` matters only to earlier versions.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_elastic: bool,
 }
 
 impl Advert {
     /// The value of [`protocol`](Self::protocol) in this version.
     pub const PROTOCOL: u8 = 2;
+
+    /// The lowest N among these replicas. Elastic ones count only if there are no others.
+    pub fn fewest_voters<'a>(replicas: impl Iterator<Item = &'a Advert>) -> Option<u8> {
+        replicas.map(|it| (it.is_elastic, it.voters)).min().map(|(_, voters)| voters)
+    }
 
     /// Whether it runs a version that compares its data with that of other replicas.
     #[must_use]
@@ -69,6 +94,9 @@ pub struct Quorum {
     pub members: Vec<MemberState>,
     /// How many more voters can fail before the store becomes unavailable.
     pub failure_tolerance: u8,
+    /// The size that the store should have, if the leader is [elastic](Advert::is_elastic).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub wanted_voters: Option<u8>,
 }
 
 /// A voter or a learner.
@@ -99,6 +127,14 @@ pub struct Cluster {
     pub known_store_host: Option<String>,
     /// This agent has received the cluster's state, so an absent store is really absent.
     pub is_complete: bool,
+    /// It has received the state of one member, has given up on that, or has nobody to ask.
+    pub is_synced: bool,
+    /// It has addresses to join, and has reached no member yet.
+    pub is_joining: bool,
+    /// It has no address to join other than its own, and remembers no store.
+    pub is_standalone: bool,
+    /// The cluster has or remembers another store than this agent's.
+    pub has_other_store: bool,
 }
 
 /// What an agent with `-store=N` is doing.

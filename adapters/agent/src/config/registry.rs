@@ -153,10 +153,12 @@ impl RegistryConfig {
     pub(crate) fn check_store_key(&self, access: &AccessConfig) -> Result<(), ConfigError> {
         match &self.store {
             Some(StoreConfig::Replicated(replica)) if access.tokens.is_some() && !replica.has_key() => {
-                let reason = "a replicated store with 'access' needs 'store_key', because any member could otherwise \
-                    pose as a spare and receive all keys. Generate one with `tidings keygen`, and restart every agent \
-                    that has -store=3 or -store=5 with it";
-                Err(ConfigError::Setting { key: "store_key", reason: reason.to_owned() })
+                let agents = if self.consul.is_on { "server" } else { "agent that has -store=3 or -store=5" };
+                let reason = format!(
+                    "a replicated store with 'access' needs 'store_key', because any member could otherwise pose as a \
+                     spare and receive all keys. Generate one with `tidings keygen`, and restart every {agents} with it"
+                );
+                Err(ConfigError::Setting { key: "store_key", reason })
             }
             _ => Ok(()),
         }
@@ -295,7 +297,9 @@ fn store(settings: &Settings) -> Result<Option<StoreConfig>, ConfigError> {
                 .to_owned(),
         ),
         // In any other directory, it means the same as plain -store.
-        (_, "1") if is_replica_dir(Path::new(&settings.data_dir)) => replica(settings, 1).map(Some),
+        (_, "1") if settings.consul.server.is_elastic || is_replica_dir(Path::new(&settings.data_dir)) => {
+            replica(settings, 1).map(Some)
+        }
         (Some(true), _) => Ok(Some(StoreConfig::Disk)),
         (None, "3") => replica(settings, 3).map(Some),
         (None, "5") => replica(settings, 5).map(Some),
@@ -346,8 +350,14 @@ fn replica(settings: &Settings, voters: u8) -> Result<StoreConfig, ConfigError> 
             return Err(ConfigError::Setting { key: "store_heartbeat", reason });
         }
     };
-    let bootstrap = settings.store_bootstrap.unwrap_or(true);
-    Ok(StoreConfig::Replicated(ReplicaConfig::new(voters, key.as_deref(), bootstrap, heartbeat)))
+    let server = settings.consul.server;
+    let bootstrap = match server.bootstrap_expect {
+        Some(_) => !server.opposes_bootstrap,
+        None => settings.store_bootstrap.unwrap_or(true),
+    };
+    let mut config = ReplicaConfig::new(voters, key.as_deref(), bootstrap, heartbeat);
+    (config.bootstrap_expect, config.is_elastic) = (server.bootstrap_expect, server.is_elastic);
+    Ok(StoreConfig::Replicated(config))
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ use tidings_replica::Role;
 
 use super::agent::VERSION;
 use super::api::ConsulApi;
+use super::servers;
 use crate::store::StoreError;
 use crate::store::health::{ReplicaReport, ReplicaRow, SingleHost};
 use crate::util::{duration, env};
@@ -20,12 +21,18 @@ use crate::web::response::{Body, Response};
 
 pub(super) async fn configuration(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let is_stale = request.params.consistency().map_err(Response::bad)? == "stale";
+    let only = |node: &str, is_leader: bool| {
+        let server = json!({"Node": node, "ProtocolVersion": "3", "Leader": is_leader, "Voter": true});
+        Ok(Response::json(json!({"Servers": [identified(api, node, server)], "Index": 0})))
+    };
     if let Some(host) = single_server(api, is_stale).await? {
-        let server =
-            json!({"Node": host.node, "ProtocolVersion": "3", "Leader": host.is_alive, "Voter": true});
-        return Ok(Response::json(json!({"Servers": [identified(api, &host.node, server)], "Index": 0})));
+        return only(&host.node, host.is_alive);
     }
-    let report = report(api, is_stale).await?;
+    let report = match (report(api, is_stale).await, &api.store.peers().peers[..]) {
+        // No replica can describe a store whose only server is down.
+        (Err(_), [server]) if is_stale && api.registry.consul.is_on => return only(server, false),
+        (report, _) => report?,
+    };
     let servers = servers(api, &report, |row| json!({"Node": row.node, "ProtocolVersion": "3"}));
     Ok(Response::json(json!({"Servers": servers, "Index": report.leader_status.membership_position})))
 }
@@ -103,6 +110,12 @@ fn servers(api: &ConsulApi, report: &ReplicaReport, describe: impl Fn(&ReplicaRo
 fn identified(api: &ConsulApi, node: &str, mut server: Value) -> Value {
     let (catalog, view) = (api.catalog.snapshot(), api.control.node().view());
     server["ID"] = catalog.node(node).and_then(|it| it.info()).map_or("", |info| &info.id).into();
-    server["Address"] = view.get(node).map(|it| it.addr().to_string()).unwrap_or_default().into();
+    // Scripts compare it with `/v1/status/leader`.
+    let address = if api.registry.consul.is_on {
+        servers::address(api, node)
+    } else {
+        view.get(node).map(|it| it.addr())
+    };
+    server["Address"] = address.map(|it| it.to_string()).unwrap_or_default().into();
     server
 }

@@ -254,6 +254,10 @@ impl Server {
         crate::simulation::serve_clients(Arc::clone(&api));
         tasks.extend(members.serve(&api));
         tasks.push(task::spawn(replication::follow(Arc::clone(&api))));
+        tasks.push(task::spawn(super::servers::publish_port(
+            api.control.clone(),
+            api.registry.consul.server.port,
+        )));
         let is_all_tls = !sockets.iter().any(|it| it.configured.is_https());
         let watches = Watches::new(Arc::clone(&api));
         watches.replace(&api.registry.watches);

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use tidings_core::Status;
 
 use super::api::ConsulApi;
+use super::servers;
 use crate::catalog::join_state::Readiness;
 use crate::store::health::ReplicaHealth;
 use crate::web::paths::not_allowed;
@@ -22,14 +23,16 @@ fn alive(api: &ConsulApi) -> Vec<SocketAddr> {
     all
 }
 
-/// There is no leader, but clients request its address to see whether the cluster works. Returns the first member's,
-/// which is the same at all agents that know the same members.
+/// The catalog has no leader, but clients request its address to see whether the cluster works. Outside Consul mode, they
+/// get the first member's, which is the same at all agents that know the same members.
 pub(super) async fn leader(api: &ConsulApi, _: &Request) -> Response {
-    Response::json(json!(alive(api).first().map(SocketAddr::to_string).unwrap_or_default()))
+    let leader = if api.registry.consul.is_on { servers::leader(api) } else { alive(api).first().copied() };
+    Response::json(json!(leader.map(|addr| addr.to_string()).unwrap_or_default()))
 }
 
 pub(super) async fn peers(api: &ConsulApi, _: &Request) -> Response {
-    Response::json(alive(api).iter().map(|addr| Value::from(addr.to_string())).collect())
+    let peers = if api.registry.consul.is_on { servers::peers(api) } else { alive(api) };
+    Response::json(peers.iter().map(|addr| Value::from(addr.to_string())).collect())
 }
 
 pub(super) async fn ready(api: &ConsulApi, request: &Request) -> Response {

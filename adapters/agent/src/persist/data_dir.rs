@@ -18,7 +18,7 @@ use crate::log::Log;
 use crate::store::announce::HostedStore;
 use crate::store::disk;
 use crate::store::local::Local;
-use crate::store::replicated::files::ReplicaFiles;
+use crate::store::replicated::files::{GROWTH_MARKER, ReplicaFiles};
 use crate::store::replicated::{ReplicaConfig, Replicated};
 use crate::util::append_file::{AppendFile, back_up_damaged};
 use crate::util::errors::FileError;
@@ -167,6 +167,15 @@ impl DataDir {
             path.display(),
             saved.display()
         )))
+    }
+
+    /// Records that a single store in this directory may be converted.
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    pub(super) fn allow_growth(&self) -> Result<(), FileError> {
+        let marker = self.path.join(GROWTH_MARKER);
+        if marker.exists() { Ok(()) } else { files::replace_now(&marker, b"") }
     }
 
     /// Opens the key-value store. Also returns its ID, which is new if the store is.

@@ -206,6 +206,14 @@ pub(crate) fn is_replica(node: &Node) -> bool {
     service.is_some_and(|it| it.meta.iter().any(|(key, value)| (&**key, &**value) == REPLICA))
 }
 
+/// The live servers in Consul mode, sorted by name.
+pub(super) fn live_servers(catalog: &LiveCatalog) -> Vec<String> {
+    let (view, catalog) = (catalog.node().view(), catalog.snapshot());
+    let nodes = catalog.service("consul").map(|instance| instance.shown.record().key().node.to_string());
+    let is_alive = |name: &String| view.get(name).is_some_and(|it| it.status() == Status::Alive);
+    nodes.filter(is_alive).collect::<BTreeSet<_>>().into_iter().collect()
+}
+
 /// A member that announces a store, even if it has left. Runs in time proportional to the size of the registry.
 pub(super) fn any_host(node: &Handle) -> Option<String> {
     let (view, registry) = (node.view(), node.registry());

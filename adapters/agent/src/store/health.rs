@@ -31,7 +31,38 @@ pub(crate) struct SingleHost {
     pub(crate) is_failing: bool,
 }
 
+/// The agents that correspond to Consul's Raft peers.
+pub(crate) struct StorePeers {
+    /// `None` while the store is unavailable.
+    pub(crate) leader: Option<String>,
+    /// The store host, or the replicas and spares.
+    pub(crate) peers: Vec<String>,
+}
+
 impl StoreService {
+    /// What gossip says, without waiting.
+    pub(crate) fn peers(&self) -> StorePeers {
+        let Location { state, id, replication } = self.tracker.location();
+        if state == StoreState::None || matches!(self.backend.as_deref(), Some(StoreBackend::Etcd(_))) {
+            // Servers that were told to keep no store need no leader, but clients wait for one.
+            let peers = self.tracker.live_servers();
+            return StorePeers { leader: peers.first().cloned(), peers };
+        }
+        let (host, is_serving) = match &state {
+            StoreState::Here { .. } | StoreState::Private => (Some(self.agent.name()), true),
+            _ => (state.host(), matches!(state, StoreState::At { .. })),
+        };
+        let mut peers = Vec::from_iter(host.map(str::to_owned));
+        if let Some(replication) = replication.filter(|_| id.is_some()) {
+            match replication.leader.as_ref().and_then(|it| it.quorum.as_ref()) {
+                Some(quorum) => peers.extend(quorum.members.iter().map(|it| it.node.clone())),
+                None => peers.extend_from_slice(&replication.replicas),
+            }
+            peers.extend_from_slice(&replication.spares);
+        }
+        StorePeers { leader: host.filter(|_| is_serving).map(str::to_owned), peers }
+    }
+
     /// `None`: there is no store, or it is replicated or in etcd.
     pub(crate) async fn single_host(&self) -> Option<SingleHost> {
         self.tracker.started().await;

@@ -9,6 +9,7 @@ mod log_file;
 mod migrate;
 mod reload;
 mod saved_state;
+mod servers;
 mod site;
 mod sources;
 mod supervisor;

@@ -28,6 +28,7 @@ const LEADER_TIMEOUT: u32 = 100;
 /// Why an agent may leave.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Departed {
+    /// The store does not count on it.
     NotAVoter,
     /// A spare votes in its place.
     Replaced,
@@ -89,7 +90,7 @@ pub(crate) fn decide(member: &Member, replica: u64) -> io::Result<LeaveStep> {
         Some(Step::Await(node) | Step::AwaitSpare(node) | Step::Invite { node, .. }) => {
             LeaveStep::Wait(format!("the spare {node} to catch up"))
         }
-        Some(Step::SetVoters(_)) => LeaveStep::Wait("the spare to become a voter".to_owned()),
+        Some(Step::SetVoters(_)) => LeaveStep::Wait("the voters to change".to_owned()),
         // An invitation that has failed once gets another attempt.
         Some(Step::Blocked(reason)) if is_settled && departure.since.elapsed() > 2 * INVITATION_PAUSE => {
             LeaveStep::Failed(reason.clone())
@@ -110,7 +111,7 @@ pub(crate) fn decide(member: &Member, replica: u64) -> io::Result<LeaveStep> {
 /// Asks the leader until it has decided. This also works while the replica itself is not running.
 pub(crate) async fn request(shared: &Shared) -> Result<Departed, LeaveError> {
     let (settings, started) = (&shared.settings, Instant::now());
-    let (mut responded, mut has_waited) = (started, false);
+    let (mut responded, mut has_waited, voters) = (started, false, shared.status().voters);
     loop {
         let status = shared.status();
         let step = match status.role {
@@ -120,7 +121,10 @@ pub(crate) async fn request(shared: &Shared) -> Result<Departed, LeaveError> {
         };
         match step {
             Some(LeaveStep::Replaced) => {
-                return Ok(if has_waited { Departed::Replaced } else { Departed::NotAVoter });
+                // An elastic store with two voters shrinks if it has no spare.
+                let has_shrunk = voters.len() == 2
+                    && shared.host.cluster().peers.iter().all(|it| !it.is_alive || voters.contains(&it.node));
+                return Ok(if has_waited && !has_shrunk { Departed::Replaced } else { Departed::NotAVoter });
             }
             Some(LeaveStep::Unreplaced) => return Ok(Departed::Unreplaced),
             Some(LeaveStep::NoQuorum) => return Err(LeaveError::NoQuorum),

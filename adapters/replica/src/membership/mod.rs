@@ -2,6 +2,7 @@
 
 pub(crate) mod departure;
 mod plan;
+pub(crate) mod superfluous;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::convert::Infallible;
@@ -17,7 +18,7 @@ use self::plan::{LEARNER_GRACE, Observed, Setback, Situation, Step};
 use crate::host::{Lane, Level, lock};
 use crate::member::Member;
 use crate::message::Request;
-use crate::status::{Contact, MemberState, Peer, Quorum};
+use crate::status::{Cluster, Contact, MemberState, Peer, Quorum};
 use crate::types::{LogId, Membership};
 
 /// A spare whose invitation has failed is not invited again for this long.
@@ -153,14 +154,12 @@ async fn observe(member: &Member) -> Infallible {
                 link.failure = None;
             }
             let is_voter = membership.voter_ids().any(|voter| voter == *id);
+            let (node, silence) = (member.network.node_of(*id, node), now - history.heard);
+            let is_silent = silence >= settings.current_within();
             Observed {
-                state: MemberState {
-                    node: member.network.node_of(*id, node),
-                    replica: *id,
-                    is_voter,
-                    is_current,
-                },
-                silence: now - history.heard,
+                is_gone: settings.is_elastic && is_silent && member.shared.host.has_left(&node),
+                state: MemberState { node, replica: *id, is_voter, is_current },
+                silence,
                 round_trip: link.round_trips.median(),
                 stable_since: history.stable_since,
                 failure: link.failure.clone(),
@@ -169,11 +168,36 @@ async fn observe(member: &Member) -> Infallible {
         let mut members: Vec<Observed> = membership.nodes().map(observe).collect();
         members.sort_by(|a, b| a.state.node.cmp(&b.state.node));
         let failure_tolerance = failure_tolerance(membership, &members);
-        let quorum =
-            Quorum { members: members.iter().map(|it| it.state.clone()).collect(), failure_tolerance };
+        let wanted_voters = settings.is_elastic.then(|| {
+            let size =
+                situation(member, &members, &member.shared.host.cluster(), &BTreeMap::new()).wanted_size();
+            u8::try_from(size).unwrap_or(u8::MAX)
+        });
+        let states = members.iter().map(|it| it.state.clone()).collect();
+        let quorum = Quorum { members: states, failure_tolerance, wanted_voters };
         member.shared.advertise(|advert| advert.quorum = Some(quorum));
         lock(&member.roster).members = members;
         sleep(settings.heartbeat).await;
+    }
+}
+
+/// The situation while no voter is leaving.
+fn situation<'a>(
+    member: &'a Member,
+    members: &'a [Observed],
+    cluster: &'a Cluster,
+    setbacks: &'a BTreeMap<String, Setback>,
+) -> Situation<'a> {
+    Situation {
+        settings: &member.shared.settings,
+        store: &member.machine.identity().store,
+        store_size: member.machine.size(),
+        members,
+        peers: &cluster.peers,
+        setbacks,
+        leaving: None,
+        has_difference: member.audit.has_difference(),
+        has_other_store: cluster.has_other_store,
     }
 }
 
@@ -183,9 +207,9 @@ fn next_step(
     membership: &Membership,
     setbacks: &mut BTreeMap<String, Setback>,
 ) -> Option<Step> {
-    let (settings, peers) = (&member.shared.settings, &member.shared.host.cluster().peers);
+    let (settings, cluster) = (&member.shared.settings, member.shared.host.cluster());
     let roster = &mut *lock(&member.roster);
-    let members = &roster.members;
+    let (members, peers) = (&roster.members, &cluster.peers);
     roster.quorum_capacity = quorum_capacity(members, peers);
     roster.departure.take_if(|it| it.has_expired(settings));
     setbacks.retain(|node, _| peers.iter().any(|it| it.node == *node));
@@ -200,13 +224,8 @@ fn next_step(
     } else if renamed.is_some() {
         renamed
     } else if members.len() == membership.nodes().count() && membership.voter_ids().all(is_observed) {
-        let (store, store_size) = (&member.machine.identity().store, member.machine.size());
         let leaving = roster.departure.as_ref().map(|it| it.replica);
-        let has_difference = member.audit.has_difference();
-        Some(
-            Situation { settings, store, store_size, members, peers, setbacks, leaving, has_difference }
-                .plan(),
-        )
+        Some(Situation { leaving, ..situation(member, members, &cluster, setbacks) }.plan())
     } else {
         None
     };

@@ -27,7 +27,7 @@ const BOOTSTRAP_INTERVAL: Duration = Duration::from_millis(250);
 
 impl Shared {
     fn new_advert(&self, replica: u64, store: Option<StoreName>) -> Advert {
-        let Settings { voters, key_fingerprint, .. } = self.settings.clone();
+        let Settings { voters, key_fingerprint, bootstrap_expect, is_elastic, .. } = self.settings.clone();
         Advert {
             replica,
             voters,
@@ -37,12 +37,16 @@ impl Shared {
             capacity: Some(self.capacity()),
             protocol: Advert::PROTOCOL,
             diverged_copies: self.diverged_copies(),
+            bootstrap_expect,
+            is_elastic,
             ..Advert::default()
         }
     }
 
     fn allows_bootstrap(&self) -> bool {
-        self.may_bootstrap.load(Ordering::Relaxed) && self.settings.voters > 1 && !self.host.has_set_aside()
+        // `-store=1` only keeps a store that has shrunk.
+        let is_for_new_stores = self.settings.voters > 1 || self.settings.is_elastic;
+        self.may_bootstrap.load(Ordering::Relaxed) && is_for_new_stores && !self.host.has_set_aside()
     }
 
     /// A new ID each time, so that an empty disk never votes in the place of a lost one.
@@ -118,6 +122,15 @@ impl Shared {
                     Ended::Failed(error) => Err(error),
                     Ended::Removed { keeps_files } => self.leave_store(keeps_files).await,
                     Ended::Diverged(difference) => self.discard_diverged(difference).await,
+                    Ended::Superfluous(leader) => {
+                        self.clear(Keep::Recent).await?;
+                        let next = "so this agent has set its own empty store aside, and is now a spare";
+                        self.log(
+                            Level::Warn,
+                            format_args!("The cluster already has a store on {leader:?}, {next}"),
+                        );
+                        Ok(())
+                    }
                     Ended::Cloned(holder) => {
                         self.clear(Keep::Recent).await?;
                         let next = "so its files were set aside, and this agent is now a spare";

@@ -68,6 +68,10 @@ impl Host for Files {
         false
     }
 
+    fn has_left(&self, _: &str) -> bool {
+        false
+    }
+
     fn cluster(&self) -> Cluster {
         Cluster::default()
     }

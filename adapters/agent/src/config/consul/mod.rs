@@ -174,6 +174,7 @@ fn mode(translator: &mut Translator<'_>) -> ConsulMode {
         saves_keyring: !translator.consul.is_on("disable_keyring_file"),
         accepts_gossip_encryption: translator.overlay.settings.consul.accepts_gossip_encryption,
         node_id,
+        server: translator.server(),
         expects_members: translator.expects_members(),
         ..take(&mut translator.mode)
     }

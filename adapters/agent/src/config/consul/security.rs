@@ -102,6 +102,10 @@ impl Translator<'_> {
         }
     }
 
+    pub(super) fn asks_for_agent_tls(&self) -> bool {
+        AGENT_TLS.iter().any(|key| self.consul.is_on(key))
+    }
+
     /// As in Consul, a keyring file wins over `encrypt`: ours if there is one, and otherwise Consul's. Returns whether
     /// gossip has a key.
     fn gossip_keys(&mut self) -> bool {
@@ -134,8 +138,9 @@ impl Translator<'_> {
         let has_key = self.gossip_keys();
         let Some(key) = AGENT_TLS.into_iter().find(|key| self.consul.is_on(key)) else { return };
         let is_off = |key| self.effective(key) == Some(&Value::Bool(false));
-        let is_replica =
-            self.effective("store").is_some_and(|it| matches!(it.to_string().trim_matches('"'), "3" | "5"));
+        // `server` checks the key of a store that the overlay does not set.
+        let store = self.overlay.values.0.get("store");
+        let is_replica = store.is_some_and(|it| matches!(it.to_string().trim_matches('"'), "3" | "5"));
         let advice = if !self.overlay.settings.consul.accepts_gossip_encryption {
             "To accept that, set accept_gossip_encryption = true in a file that you pass to -consul-overlay"
         } else if !has_key || is_off("encrypt_verify_incoming") || is_off("encrypt_verify_outgoing") {

@@ -92,6 +92,7 @@ pub struct ConsulMode {
     pub(crate) saves_keyring: bool,
     pub(crate) accepts_gossip_encryption: bool,
     pub(crate) node_id: Option<String>,
+    pub(crate) server: ConsulServer,
     /// The agent cannot be a cluster by itself, so it serves no lookups until it has joined one.
     pub(crate) expects_members: bool,
     /// Consul's `serf/local.keyring`, whether or not it exists.
@@ -110,6 +111,20 @@ pub struct ConsulMode {
 pub(crate) struct Suggestion {
     pub(crate) seen: String,
     pub(crate) advice: String,
+}
+
+/// What a server in Consul mode does for the store, beyond what `store` can express.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ConsulServer {
+    /// See [`tidings_replica::Advert::bootstrap_expect`]. If it is set, `opposes_bootstrap` replaces `store_bootstrap`.
+    pub(crate) bootstrap_expect: Option<u8>,
+    pub(crate) opposes_bootstrap: bool,
+    /// See [`tidings_replica::Advert::is_elastic`].
+    pub(crate) is_elastic: bool,
+    /// The start writes [`GROWTH_MARKER`](crate::store::replicated::files::GROWTH_MARKER).
+    pub(crate) may_grow: bool,
+    /// `ports.server`, if it is set.
+    pub(crate) port: Option<u16>,
 }
 
 impl ConsulMode {

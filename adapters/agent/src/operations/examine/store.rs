@@ -273,6 +273,25 @@ fn as_sentence(message: &str) -> String {
 }
 
 /// Changes to the store that an upgrade does not make by itself.
-pub(super) fn suggestions(_control: &Control) -> Vec<Finding> {
-    Vec::new()
+pub(super) fn suggestions(control: &Control) -> Vec<Finding> {
+    let Location { state, replication: None, .. } = control.store().location() else { return Vec::new() };
+    let host = match &state {
+        StoreState::Here { .. } => &control.node().config().name,
+        StoreState::At { host } => host,
+        _ => return Vec::new(),
+    };
+    let others = control.store().live_servers().iter().filter(|server| *server != host).count();
+    if others < 2 || !control.store().is_single_host(host) {
+        return Vec::new();
+    }
+    let seen = format!(
+        "The store has only one copy, on {host}. The other {others} servers hold no data, so the cluster tolerates no \
+         failure of that host."
+    );
+    let advice = format!(
+        "To replicate it, take a backup, set `store = {}` in the overlay on {host}, and restart that agent. With ACLs or \
+         TLS between agents, it also needs the other servers' `store_key`.",
+        if others < 4 { 3 } else { 5 }
+    );
+    vec![Finding::new("store-single-copy", vec![host.clone()], seen, advice)]
 }

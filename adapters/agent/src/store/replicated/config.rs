@@ -4,12 +4,17 @@ use std::time::Duration;
 
 use super::seal::Seal;
 
-/// The settings of an agent with `-store=3` or `-store=5`, or with `-store=1` in the data directory of a replica.
+/// The settings of an agent with `-store=3` or `-store=5`, with `-store=1` in the data directory of a replica, or of a
+/// server in Consul mode.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaConfig {
     pub(crate) voters: u8,
     /// This agent may take part in creating a new store.
     pub(super) bootstrap: bool,
+    /// See [`tidings_replica::Advert::bootstrap_expect`].
+    pub(crate) bootstrap_expect: Option<u8>,
+    /// See [`tidings_replica::Advert::is_elastic`].
+    pub(crate) is_elastic: bool,
     pub(super) heartbeat: Duration,
     pub(super) seal: Seal,
 }
@@ -17,7 +22,14 @@ pub struct ReplicaConfig {
 impl ReplicaConfig {
     /// `key` is the decoded `store_key`.
     pub(crate) fn new(voters: u8, key: Option<&[u8]>, bootstrap: bool, heartbeat: Duration) -> ReplicaConfig {
-        ReplicaConfig { voters, bootstrap, heartbeat, seal: Seal::new(key) }
+        ReplicaConfig {
+            voters,
+            bootstrap,
+            bootstrap_expect: None,
+            is_elastic: false,
+            heartbeat,
+            seal: Seal::new(key),
+        }
     }
 
     pub(crate) const fn has_key(&self) -> bool {

@@ -149,6 +149,10 @@ impl Host for AgentHost {
         !self.agent().0.is_alone()
     }
 
+    fn has_left(&self, node: &str) -> bool {
+        self.agent().1.has_left(node)
+    }
+
     fn cluster(&self) -> Cluster {
         self.agent().1.replica_cluster()
     }

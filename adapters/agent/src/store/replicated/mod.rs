@@ -79,6 +79,8 @@ impl Replicated {
     ) -> Replicated {
         let settings = Settings {
             bootstrap: config.bootstrap,
+            bootstrap_expect: config.bootstrap_expect,
+            is_elastic: config.is_elastic,
             key_fingerprint: config.seal.fingerprint(),
             predecessors,
             heartbeat: config.heartbeat,
@@ -127,7 +129,9 @@ impl Replicated {
 
     /// Applies the settings that a reload can change.
     pub(crate) fn reload(&self, config: &ReplicaConfig) {
-        self.replica.set_bootstrap(config.bootstrap);
+        // A server that has lost its `bootstrap_expect` advertises it until the restart, so it opposes a new store.
+        let is_outdated = config.bootstrap_expect == Some(0) && self.advert().bootstrap_expect != Some(0);
+        self.replica.set_bootstrap(config.bootstrap && !is_outdated);
     }
 
     /// See [`Replica::prepare_leave`].
@@ -148,6 +152,12 @@ impl Replicated {
 
     pub(crate) fn status(&self) -> Status {
         Status { shortage: self.shortage().map(|error| error.to_string()), ..self.replica.status() }
+    }
+
+    /// Whether `node`, which is this agent, is a server in Consul mode and the store's only voter.
+    pub(crate) fn is_only_server(&self, node: &str) -> bool {
+        let status = self.replica.status();
+        status.advert.is_elastic && status.voters == [node]
     }
 
     pub(super) fn is_leading(&self) -> bool {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use http::Method;
 use serde::{Deserialize, Serialize};
-use tidings_replica::{Contact, Role, Status};
+use tidings_replica::{Advert, Contact, Role, Status};
 use tidings_tokio::Handle;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -27,7 +27,7 @@ const ASKED_MAX: usize = 16;
 #[serde(default)]
 pub(crate) struct ReplicaReport {
     pub(crate) leader: Option<String>,
-    /// The N of `-store=N`.
+    /// The N of `-store=N`, or the size that follows from the number of servers.
     pub(crate) wanted_voters: u8,
     pub(crate) voters: usize,
     /// How many more voters can fail before the store becomes unavailable.
@@ -181,7 +181,10 @@ impl ReplicaReport {
         ReplicaReport {
             leader: leader.map(|(node, _)| node.clone()),
             // A store grows only once all of its voters ask for it.
-            wanted_voters: replicas().map(|(_, it)| it.advert.voters).min().unwrap_or(wanted_voters),
+            wanted_voters: quorum
+                .wanted_voters
+                .or_else(|| Advert::fewest_voters(replicas().map(|(_, it)| &it.advert)))
+                .unwrap_or(wanted_voters),
             voters: voters.len(),
             failure_tolerance: quorum.failure_tolerance.min(surplus),
             replicas: rows,
@@ -237,7 +240,7 @@ fn advice_without_leader(rows: &[ReplicaRow], voters: usize, has_served: bool) -
 
 #[cfg(test)]
 mod tests {
-    use tidings_replica::{Advert, MemberState, Quorum, StoreName};
+    use tidings_replica::{MemberState, Quorum, StoreName};
 
     use super::*;
 
@@ -264,7 +267,8 @@ mod tests {
             is_voter: true,
             is_current: true,
         };
-        let quorum = Some(Quorum { members: (0..).zip(NODES).map(member).collect(), failure_tolerance: 1 });
+        let members = (0..).zip(NODES).map(member).collect();
+        let quorum = Some(Quorum { members, failure_tolerance: 1, wanted_voters: None });
         let status = follower(0);
         Status {
             advert: Advert { leads: Some(4), quorum, ..status.advert.clone() },

@@ -10,6 +10,7 @@ use super::dev::DevStore;
 use super::memory::{Cluster, Memory};
 use super::saved::PROPERTY;
 use crate::catalog::LiveCatalog;
+use crate::catalog::join_state::{JoinMethod, JoinState};
 use crate::log::Log;
 use crate::store::announce::{self, HostedStore};
 
@@ -32,6 +33,9 @@ pub(crate) trait OwnBackend: Send + Sync {
 
 pub(super) struct Context {
     pub(super) catalog: LiveCatalog,
+    pub(super) join_state: Arc<JoinState>,
+    /// The agent has started with addresses to join.
+    pub(super) has_seeds: bool,
     /// Weak, so that a leftover handle of a stopped agent does not keep its data directory locked.
     pub(super) backend: Option<Weak<dyn OwnBackend>>,
     /// The single store that this agent hosts for the cluster.
@@ -58,6 +62,17 @@ impl Context {
     /// The ID of the store in memory that this agent offers to the cluster.
     pub(super) fn offered_id(&self) -> Option<&str> {
         if let Some(DevStore::Shared { id }) = &self.dev { Some(id) } else { None }
+    }
+
+    /// Whether this agent has no addresses to join, or they have all turned out to be its own.
+    pub(super) fn has_nobody_to_join(&self) -> bool {
+        // In this order, because the view changes before a join ends.
+        !self.has_seeds || !self.join_state.is_join_expected() && self.catalog.node().view().len() == 1
+    }
+
+    pub(super) fn is_joining(&self) -> bool {
+        let attempts = self.join_state.unsuccessful(&self.catalog.node().view());
+        attempts.iter().any(|(method, _)| *method != JoinMethod::Command)
     }
 
     /// Whether another live member could use a store. Serf's agents cannot.

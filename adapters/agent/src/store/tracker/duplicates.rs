@@ -12,7 +12,8 @@ const LISTED_MAX: usize = 8;
 /// A replica rejects `leave` while its store needs it, so these steps do without that command.
 const STEPS: &str = "Choose the store to keep, and stop the agents that host any other. Once `tidings members` no \
     longer shows them as alive, run `tidings force-leave NAME` for each. Before you start them again, move store.log, \
-    replica.log and known-store.json out of their data directories, and remove -store unless they should be spares";
+    replica.log and known-store.json out of their data directories, and remove -store or bootstrap unless they \
+    should be spares";
 const STEPS_IN_MEMORY: &str = "Restart each -dev agent whose data you do not need, which empties its store";
 
 #[derive(Clone, Debug, PartialEq, Eq)]

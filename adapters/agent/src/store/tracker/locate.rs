@@ -50,6 +50,8 @@ pub(super) struct Tracking {
     pub(super) is_leaving: bool,
     /// The other agents with `-store=N`.
     pub(super) peers: Vec<Peer>,
+    /// The latest of them that have left. After a `force-leave -prune`, nothing else tells that from a failure.
+    pub(super) left_peers: Vec<String>,
     pub(super) claim: Option<Claim>,
     /// The stores that this agent ignores.
     pub(super) strays: Vec<Stray>,
@@ -151,6 +153,7 @@ impl Tracking {
             },
             Decision::Missing(host) => {
                 let cause = match status(&host) {
+                    Some(Status::Alive) if is_spare(context, &host) => AwayCause::WithoutData,
                     Some(Status::Alive) => AwayCause::WithoutStore,
                     Some(Status::Leaving | Status::Left) => AwayCause::Left,
                     _ => AwayCause::Unreachable,
@@ -240,6 +243,12 @@ impl Tracking {
         self.saved.away_since = Some(since.timestamp());
         StoreState::Away(Away { host, since, cause })
     }
+}
+
+fn is_spare(context: &Context, host: &str) -> bool {
+    let node = context.catalog.node();
+    let own = context.advert().filter(|_| host == node.config().name);
+    own.is_some() || replicas::peers(node).iter().any(|peer| peer.node == host)
 }
 
 fn strays_in_memory(peers: &[(&str, &DevMemory)]) -> impl Iterator<Item = Stray> {

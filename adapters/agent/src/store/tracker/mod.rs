@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use tidings_core::registry::REPLICA_PROPERTY;
-use tidings_core::{Event, MemberEventKind};
+use tidings_core::{Event, MemberEventKind, Status};
 use tidings_tokio::{Events, Notice};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
@@ -36,6 +36,7 @@ use self::saved::{PROPERTY, Saved};
 pub(crate) use self::state::StoreState;
 pub(crate) use self::strays::{Stray, StrayKind};
 use super::announce::{self, HostedStore, SERVICE};
+use crate::catalog::join_state::JoinState;
 use crate::catalog::{LiveCatalog, Watch};
 use crate::log::Log;
 use crate::util::mutex::lock;
@@ -50,6 +51,9 @@ const STARTING_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Interval at which an agent checks what it has published about the contents of its own store, and whether it
 /// has waited long enough for the lock holders of a lost one.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How many replicas and spares that have left are remembered. It exceeds the number of voters.
+const LEFT_PEERS_MAX: usize = 16;
 
 /// The problem of a [`DevStore::Unshared`] in a cluster, and what to do about it.
 pub(crate) const UNSHARED: &str = "This -dev agent has its own store, so the other members do not see its keys and \
@@ -76,7 +80,7 @@ impl StoreTracker {
     /// Loads the previous run's memory from `file`. The returned future does the tracking, until it is dropped.
     pub(crate) fn start(
         &self,
-        catalog: LiveCatalog,
+        (catalog, join_state): (LiveCatalog, Arc<JoinState>),
         backend: Option<Arc<dyn OwnBackend>>,
         single: Option<HostedStore>,
         dev: Option<DevStore>,
@@ -99,6 +103,8 @@ impl StoreTracker {
         });
         let context = self.0.context.get_or_init(|| Context {
             catalog,
+            has_seeds: join_state.is_join_expected(),
+            join_state,
             backend,
             single,
             dev,
@@ -200,7 +206,12 @@ impl StoreTracker {
     /// What this agent's replica needs to know about the others.
     pub(super) fn replica_cluster(&self) -> tidings_replica::Cluster {
         let Some(context) = self.0.context.get() else { return tidings_replica::Cluster::default() };
-        let (state, peers) = (self.state(), lock(&self.0.tracking).peers.clone());
+        // An update changes all of these under this lock.
+        let (state, is_synced, peers, remembers_store) = {
+            let tracking = lock(&self.0.tracking);
+            let is_synced = self.0.location.borrow().is_some();
+            (self.state(), is_synced, tracking.peers.clone(), tracking.host().is_some())
+        };
         let known_store_host = match &state {
             StoreState::Here { .. } => Some(context.catalog.node().config().name.clone()),
             StoreState::Replaced(replaced) => Some(replaced.host.clone()),
@@ -211,7 +222,26 @@ impl StoreTracker {
         // A host of version 0.2.0 leaves when it reboots, and agents that have started since do not remember its store.
         let known_store_host = known_store_host.or_else(|| announce::any_host(context.catalog.node()));
         let is_complete = state != StoreState::Starting && context.catalog.is_complete();
-        tidings_replica::Cluster { peers, known_store_host, is_complete }
+        let is_standalone = is_synced && !remembers_store && context.has_nobody_to_join();
+        let has_other_store = matches!(state, StoreState::Several(_) | StoreState::Replaced(_));
+        tidings_replica::Cluster {
+            peers,
+            known_store_host,
+            is_complete,
+            is_synced,
+            is_joining: context.is_joining(),
+            is_standalone,
+            has_other_store,
+        }
+    }
+
+    /// Whether a replica has left the cluster or was removed from it.
+    pub(super) fn has_left(&self, name: &str) -> bool {
+        let status = self.0.context.get().and_then(|it| Some(it.catalog.node().view().get(name)?.status()));
+        status.map_or_else(
+            || lock(&self.0.tracking).left_peers.iter().any(|it| it == name),
+            |it| it == Status::Left,
+        )
     }
 
     /// The stores of other agents that this agent ignores.
@@ -225,6 +255,11 @@ impl StoreTracker {
             .context
             .get()
             .is_some_and(|it| it.catalog.snapshot().node(name).is_some_and(announce::is_single_host))
+    }
+
+    /// The live servers in Consul mode, sorted by name.
+    pub(crate) fn live_servers(&self) -> Vec<String> {
+        self.0.context.get().map(|it| announce::live_servers(&it.catalog)).unwrap_or_default()
     }
 
     /// The ID of the store that this agent has been using, even if no member announces it anymore.
@@ -332,6 +367,16 @@ impl StoreTracker {
             return matches!(event, Event::Property { key, .. } if [PROPERTY, REPLICA_PROPERTY].contains(&&**key));
         };
         let mut tracking = lock(&self.0.tracking);
+        for name in event.members.iter().map(|member| member.name()) {
+            match event.kind {
+                MemberEventKind::Join => tracking.left_peers.retain(|it| it != name),
+                MemberEventKind::Leave if tracking.peers.iter().any(|it| it.node == name) => {
+                    tracking.left_peers.insert(0, name.to_owned());
+                    tracking.left_peers.truncate(LEFT_PEERS_MAX);
+                }
+                _ => {}
+            }
+        }
         if event.members.iter().any(|member| tracking.host() == Some(member.name())) {
             match event.kind {
                 MemberEventKind::Join => tracking.is_leave_forced = false,

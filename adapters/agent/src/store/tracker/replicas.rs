@@ -22,7 +22,7 @@ pub(crate) struct Replication {
     pub(crate) replicas: Vec<String>,
     /// The live agents that have `-store=N` but no data, sorted by name.
     pub(crate) spares: Vec<String>,
-    /// The N of `-store=N`: the lowest among the live replicas, or else among all agents.
+    /// The size that an elastic leader wants, or the lowest N of `-store=N` among the live replicas, or among all agents.
     pub(crate) voters: u8,
     pub(crate) leader: Option<Leader>,
     /// The number of live agents whose replica differs from the others, or that still keep the files of one that did.
@@ -109,10 +109,9 @@ impl Replication {
             replicas: replicas.to_vec(),
             spares,
             diverged: alive().filter(|it| it.advert.is_disputed || it.advert.diverged_copies > 0).count(),
-            voters: alive()
-                .filter(|it| holds_store(&it.advert))
-                .map(|it| it.advert.voters)
-                .min()
+            voters: advert
+                .and_then(|it| it.quorum.as_ref()?.wanted_voters)
+                .or_else(|| Advert::fewest_voters(alive().map(|it| &it.advert).filter(|it| holds_store(it))))
                 .or(agents.iter().map(|it| it.advert.voters).filter(|n| *n > 0).min())
                 .unwrap_or(0),
             leader: leader.map(|(term, node)| Leader {

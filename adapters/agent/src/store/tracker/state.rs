@@ -52,6 +52,8 @@ pub(crate) enum AwayCause {
     Left,
     /// The host's agent runs without `-store`.
     WithoutStore,
+    /// The host's agent is a spare, so it has lost its files.
+    WithoutData,
     /// The host was a `-dev` agent, and has stopped or failed. This state ends by itself.
     LostFromMemory,
 }
@@ -116,6 +118,9 @@ impl fmt::Display for Away {
             AwayCause::Unreachable => ("has been unreachable since", "Bring the host back online"),
             AwayCause::Left => ("left the cluster at", "Start its agent again"),
             AwayCause::WithoutStore => ("has been running without the store since", "Restart it with -store"),
+            AwayCause::WithoutData => {
+                ("has been running without the store since", "Restart it with its old data directory")
+            }
             AwayCause::LostFromMemory => {
                 return write!(
                     f,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tidings_core::store::{Condition, Entry, Operation, Session};
-use tidings_replica::{Error, Replica, Role, Status};
+use tidings_replica::{Error, Quorum, Replica, Role, Status};
 
 use super::{World, secs};
 use crate::util::mutex::lock;
@@ -79,14 +79,15 @@ impl World {
     pub(crate) fn healthy_voters(&self) -> Option<Vec<usize>> {
         let leader = self.leader()?;
         let advert = self.status(leader)?.advert;
-        let members = advert.quorum?.members;
+        let Quorum { members, wanted_voters, .. } = advert.quorum?;
+        let wanted = wanted_voters.unwrap_or(advert.voters);
         let voters = members.iter().map(|member| {
             let node = self.all().into_iter().find(|host| self.hosts[*host].name == member.node)?;
             let status = self.status(node).filter(|_| member.is_voter && member.is_current)?;
             let is_ready = matches!(status.role, Role::Leader | Role::Follower) && status.has_caught_up;
             (is_ready && status.advert.replica == member.replica).then_some(node)
         });
-        voters.collect::<Option<Vec<usize>>>().filter(|voters| voters.len() == usize::from(advert.voters))
+        voters.collect::<Option<Vec<usize>>>().filter(|voters| voters.len() == usize::from(wanted))
     }
 
     /// Waits until the store is healthy and takes a write, and checks that all voters then hold the same. Returns that.

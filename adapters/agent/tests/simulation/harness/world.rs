@@ -3,7 +3,6 @@
 use std::cell::Cell;
 use std::fs;
 use std::net::IpAddr;
-use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -43,7 +42,8 @@ pub(crate) struct World {
 
 pub(crate) struct Host {
     pub(crate) name: String,
-    /// The configuration file for the next start. Without `retry_join`, the agent joins all other hosts.
+    /// The configuration file for the next start. Without `retry_join`, the agent joins all other hosts. With a key
+    /// `consul`, the agent translates that value, and the rest is its overlay.
     pub(crate) config: Value,
     pub(super) ip: IpAddr,
     disk: Arc<Mutex<Disk>>,
@@ -138,8 +138,8 @@ impl World {
         format!("{}:7946", self.hosts[host].ip)
     }
 
-    /// Returns the path of the file.
-    fn write_config(&self, index: usize) -> PathBuf {
+    /// Returns the flags that name the files.
+    fn write_config(&self, index: usize) -> Vec<String> {
         let seeds: Vec<_> =
             self.all().into_iter().filter(|it| *it != index).map(|it| self.address(it)).collect();
         let (bind, host) = (self.address(index), &self.hosts[index]);
@@ -148,9 +148,17 @@ impl World {
             "retry_interval": "1s", "rpc_addr": "off", "http_addr": "127.0.0.1:8500",
         });
         config.as_object_mut().unwrap().extend(host.config.as_object().unwrap().clone());
-        let file = self.dir.path().join(format!("{index}.json"));
-        fs::write(&file, config.to_string()).unwrap();
-        file
+        let write = |flag: &str, config: &Value| {
+            let file = self.dir.path().join(format!("{index}{flag}.json"));
+            fs::write(&file, config.to_string()).unwrap();
+            format!("{flag}={}", file.display())
+        };
+        match config.as_object_mut().unwrap().remove("consul") {
+            Some(consul) => {
+                vec!["-consul".to_owned(), write("-config-file", &consul), write("-consul-overlay", &config)]
+            }
+            None => vec![write("-config-file", &config)],
+        }
     }
 
     /// Has the agent apply its changed configuration.
@@ -164,17 +172,12 @@ impl World {
         if self.is_running(index) {
             return;
         }
-        let (file, host) = (self.write_config(index), &mut self.hosts[index]);
+        let (flags, host) = (self.write_config(index), &mut self.hosts[index]);
         let process = Process::new(self.shared.clone(), Arc::clone(&host.disk));
         let (log, (sender, signals)) = (Log::new(Level::Info, None), mpsc::unbounded_channel());
         host.running = Some((sender, log.subscribe(Level::Info, "simulation".to_owned()).live));
         self.shared.lock().processes[index] = Some(Arc::clone(&process));
-        host.launch.set(Some(Launch {
-            process,
-            flags: vec![format!("-config-file={}", file.display())],
-            log,
-            signals,
-        }));
+        host.launch.set(Some(Launch { process, flags, log, signals }));
         self.sim.bounce(host.ip);
     }
 

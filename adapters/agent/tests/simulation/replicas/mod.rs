@@ -11,6 +11,7 @@ mod lifecycle;
 mod margins;
 mod monitoring;
 mod renames;
+mod servers;
 mod sessions;
 mod shrinking;
 mod space;

@@ -1,5 +1,7 @@
 //! Decides the next change of the members.
 
+mod size;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -25,6 +27,8 @@ pub(super) struct Observed {
     /// When `state.is_current` has last changed.
     pub(super) stable_since: Instant,
     pub(super) failure: Option<Failure>,
+    /// Its node has left the cluster, and it is silent. Only an elastic leader takes that into account.
+    pub(super) is_gone: bool,
 }
 
 impl Observed {
@@ -80,6 +84,8 @@ pub(super) struct Situation<'a> {
     pub(super) leaving: Option<u64>,
     /// The data of some replica differs from the leader's.
     pub(super) has_difference: bool,
+    /// See [`Cluster::has_other_store`](crate::status::Cluster::has_other_store).
+    pub(super) has_other_store: bool,
 }
 
 impl Situation<'_> {
@@ -89,8 +95,7 @@ impl Situation<'_> {
         let is_due = |it: &Observed| self.is_lost(it) || Some(it.state.replica) == self.leaving;
         let mut due: Vec<&Observed> = voters.iter().copied().filter(|it| is_due(it)).collect();
         due.sort_by_key(|it| !self.is_lost(it));
-        let wanted = voters.iter().map(|it| self.wanted_voters(it)).min().unwrap_or(0).min(5);
-        let growth = usize::from(wanted).saturating_sub(voters.len());
+        let growth = self.wanted_size().saturating_sub(voters.len());
         // A signal does not tell a restart from a removal, so a spare catches up for every voter that is away.
         let needed = growth
             + voters.iter().filter(|it| is_due(it) || it.outage() >= settings.current_within()).count();
@@ -113,18 +118,16 @@ impl Situation<'_> {
         if let Some(extra) = learners.get(needed).filter(|_| voters.iter().all(is_settled)) {
             return Step::RemoveLearner(extra.state.replica, None);
         }
-        let ready: Vec<&MemberState> =
-            learners.iter().filter(|it| it.is_working(settings)).map(|it| &it.state).collect();
-        let mut ids: BTreeSet<u64> = voters.iter().map(|it| it.state.replica).collect();
-        if let (Some(new), Some(first)) = (ready.first(), due.first()) {
+        let ready: Vec<&Observed> = learners.iter().copied().filter(|it| it.is_working(settings)).collect();
+        if let (Some(Observed { state: new, .. }), Some(first)) = (ready.first(), due.first()) {
+            let mut ids: BTreeSet<u64> = voters.iter().map(|it| it.state.replica).collect();
             // Two voters on one node would fail together.
             ids.remove(&voters.iter().find(|it| it.state.node == new.node).unwrap_or(first).state.replica);
             ids.insert(new.replica);
             return Step::SetVoters(ids);
         }
-        if growth > 0 && ready.len() >= growth {
-            ids.extend(ready.iter().take(growth).map(|it| it.replica));
-            return Step::SetVoters(ids);
+        if let Some(grown) = self.grow(&voters, &ready, voters.len() + growth) {
+            return Step::SetVoters(grown);
         }
 
         let pending =
@@ -132,31 +135,38 @@ impl Situation<'_> {
         if learners.len() >= needed {
             return pending.unwrap_or(Step::Idle);
         }
-        let n = settings.voters;
-        match (self.find_spare(), pending, due.first()) {
-            (Some(invite @ Step::Invite { .. }), ..) => invite,
-            (_, Some(step), _) | (Some(step), ..) => step,
-            (.., Some(voter)) => Step::NoSpare(Some(format!(
-                "waiting for a spare to replace {}: start an agent with -store={n}",
-                voter.state.node
-            ))),
-            _ => Step::NoSpare((growth > 0).then(|| {
-                format!("waiting for spares: start {} more with -store={n}", needed - learners.len())
-            })),
+        match (self.find_spare(), pending) {
+            (Some(invite @ Step::Invite { .. }), _) => invite,
+            (_, Some(step)) => step,
+            (Some(blocked @ Step::Blocked(_)), _) => {
+                self.grow_partly(&voters, &ready).map_or(blocked, Step::SetVoters)
+            }
+            (Some(step), _) => step,
+            _ if due.is_empty() && growth == 0 => Step::NoSpare(None),
+            _ => Step::NoSpare(Some(self.advice(due.first().copied(), needed - learners.len()))),
         }
     }
 
-    /// The voters that remain, if all of them ask for fewer. A lost voter has no say, because it cannot be restarted.
-    fn shrink(&self, voters: &[&Observed]) -> Option<BTreeSet<u64>> {
-        let asked = voters.iter().filter(|it| !self.is_lost(it)).map(|it| self.wanted_voters(it));
-        let wanted = asked.map(|n| if n == 0 { usize::MAX } else { usize::from(n) }).max()?;
-        let mut working: Vec<_> =
-            voters.iter().filter(|it| it.is_working(self.settings)).map(|it| &it.state).collect();
-        // Keeping the leader avoids an election.
-        working.sort_by_key(|it| (Some(it.replica) == self.leaving, it.node != self.settings.node));
-        // During a dispute, the voters that would go may be the ones with the right data.
-        let remaining = working.get(..wanted).filter(|_| wanted < voters.len() && !self.has_difference)?;
-        Some(remaining.iter().map(|it| it.replica).collect())
+    /// What an operator can do about a lack of spares. `due` is a voter that should be replaced.
+    fn advice(&self, due: Option<&Observed>, missing: usize) -> String {
+        let n = self.settings.voters;
+        match (due.map(|it| &it.state.node), self.settings.is_elastic) {
+            (Some(node), false) => {
+                format!("waiting for a spare to replace {node}: start an agent with -store={n}")
+            }
+            (None, false) => format!("waiting for spares: start {missing} more with -store={n}"),
+            (Some(node), true) if self.may_drop(due) => {
+                format!(
+                    "waiting for a server to replace {node}: start one, or run `tidings force-leave {node}`"
+                )
+            }
+            (Some(node), true) => format!("waiting for a server to replace {node}: start one"),
+            (None, true) => format!("waiting for servers: start {missing} more"),
+        }
+    }
+
+    fn voters(&self) -> impl Iterator<Item = &Observed> + Clone {
+        self.members.iter().filter(|it| it.state.is_voter)
     }
 
     fn has_new_id(&self, member: &Observed) -> bool {
@@ -166,6 +176,7 @@ impl Situation<'_> {
     /// Gossip can be outdated, so a new ID counts only if the member does not respond.
     fn is_lost(&self, member: &Observed) -> bool {
         member.outage() >= RESTART_GRACE
+            || member.is_gone
             || member.silence >= self.settings.current_within() && self.has_new_id(member)
     }
 
@@ -175,19 +186,6 @@ impl Situation<'_> {
         self.is_lost(learner)
             || learner.failure.as_ref().is_some_and(|it| it.duration >= LEARNER_GRACE)
             || !is_alive && learner.silence >= LEARNER_GRACE
-    }
-
-    /// The N of a voter's `-store=N`.
-    fn wanted_voters(&self, voter: &Observed) -> u8 {
-        match self
-            .peers
-            .iter()
-            .find(|it| it.advert.replica == voter.state.replica && it.node == voter.state.node)
-        {
-            Some(peer) => peer.advert.voters,
-            None if voter.state.node == self.settings.node => self.settings.voters,
-            None => 0,
-        }
     }
 
     fn find_spare(&self) -> Option<Step> {
@@ -221,8 +219,7 @@ impl Situation<'_> {
             other.id != self.store.id
                 && other.predecessors.iter().any(|id| self.store.predecessors.contains(id))
         };
-        let is_only_voter = self.members.iter().filter(|it| it.state.is_voter).count() == 1;
-        is_only_voter && peer.is_alive && peer.advert.store.as_ref().is_some_and(is_sibling)
+        self.voters().count() == 1 && peer.is_alive && peer.advert.store.as_ref().is_some_and(is_sibling)
     }
 
     fn obstacle(&self, spare: &Peer) -> Option<String> {
@@ -231,6 +228,10 @@ impl Situation<'_> {
         }
         if let Some(peer) = self.peers.iter().find(|it| self.is_rival(it)) {
             return Some(format!("{} has another store that was converted from the same data", peer.node));
+        }
+        // A server with `bootstrap` creates a store of its own if it has lost its disk and finds nobody.
+        if self.has_other_store && self.settings.is_elastic && self.voters().count() == 1 {
+            return Some("the cluster has another store".to_owned());
         }
         let needed = 2 * self.store_size + self.settings.free_min();
         if let Some(capacity) = spare.advert.capacity.filter(|it| *it < needed) {
