@@ -19,6 +19,7 @@ use crate::config::{
 };
 use crate::log::Console;
 use crate::operations::examine::local::Unapplied;
+use crate::operations::revision;
 use crate::util::mutex::lock;
 use crate::util::{env, task};
 
@@ -86,6 +87,9 @@ impl MainLoop<'_> {
         *lock(&agent.local.unapplied) = unapplied;
         agent.handlers.replace(Arc::clone(&live.handlers));
         self.live = live;
+        if settings.consul.is_on && self.config.core.registry.enabled {
+            revision::announce_reload(agent.control()).await;
+        }
         Ok(())
     }
 

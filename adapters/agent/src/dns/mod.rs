@@ -22,6 +22,7 @@
 //! | `server` | sockets |
 //! | `multicast` | mDNS messages for discovery on the local network |
 //! | `srv` | looks up SRV records at the system's name servers, to find seeds |
+//! | `probe` | queries an agent for `migrate verify` |
 //! | `counts` | query counters |
 //! | `fuzz` | the fuzz target |
 
@@ -38,6 +39,7 @@ mod loops;
 mod maps;
 pub(crate) mod multicast;
 mod name;
+pub(crate) mod probe;
 mod question;
 mod reach;
 mod record;

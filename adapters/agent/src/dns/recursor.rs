@@ -187,7 +187,7 @@ impl Recursors {
 }
 
 /// Waits for the answer to a query, and ignores other datagrams.
-async fn receive_answer(socket: &UdpSocket, query: &[u8]) -> io::Result<Vec<u8>> {
+pub(super) async fn receive_answer(socket: &UdpSocket, query: &[u8]) -> io::Result<Vec<u8>> {
     let mut answer = vec![0; ANSWER_MAX];
     loop {
         let len = socket.recv(&mut answer).await?;
@@ -198,7 +198,7 @@ async fn receive_answer(socket: &UdpSocket, query: &[u8]) -> io::Result<Vec<u8>>
     }
 }
 
-async fn by_stream(addr: SocketAddr, query: &[u8]) -> Option<Vec<u8>> {
+pub(super) async fn by_stream(addr: SocketAddr, query: &[u8]) -> Option<Vec<u8>> {
     let mut stream = TcpStream::connect(addr).await.ok()?;
     let mut framed = u16::try_from(query.len()).ok()?.to_be_bytes().to_vec();
     framed.extend_from_slice(query);
@@ -268,7 +268,7 @@ pub(super) fn answers(message: &[u8]) -> Option<Vec<Received>> {
 }
 
 /// An unpredictable number; `None`: the system has no random bytes.
-fn random() -> Option<u16> {
+pub(super) fn random() -> Option<u16> {
     let mut bytes = [0; 2];
     getrandom::fill(&mut bytes).ok()?;
     Some(u16::from_be_bytes(bytes))

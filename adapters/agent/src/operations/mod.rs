@@ -17,6 +17,7 @@ pub(crate) mod payload;
 mod process;
 pub(crate) mod reload;
 pub(crate) mod remove;
+pub(crate) mod revision;
 mod serf;
 pub(crate) mod stats;
 pub(crate) mod store_status;

@@ -4,6 +4,7 @@ mod acls;
 mod data;
 mod mirror;
 mod stored;
+mod verify;
 
 use std::collections::HashMap;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -70,7 +71,16 @@ struct Pair {
 }
 
 fn identity(datacenter: &str, node: &str) -> Value {
-    json!({ "Config": { "Datacenter": datacenter, "NodeName": node, "Server": true } })
+    json!({
+        "Config": { "Datacenter": datacenter, "NodeName": node, "Server": true },
+        "DebugConfig": { "DNSAddrs": [], "DNSDomain": "consul.", "Watches": [] },
+        "Stats": { "serf_lan": { "encrypted": "false" } },
+    })
+}
+
+/// A response for [`Pair::respond`] that has another status than 200.
+fn with_status(status: u16, body: Value) -> Value {
+    json!({ "status": status, "body": body })
 }
 
 impl Pair {
@@ -79,10 +89,15 @@ impl Pair {
     }
 
     fn with(tidings: Agent) -> Pair {
+        Pair::of(Agent::start(&[]), tidings)
+    }
+
+    fn of(consul: Agent, tidings: Agent) -> Pair {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let proxy = listener.local_addr().unwrap();
-        let pair = Pair { consul: Agent::start(&[]), tidings, proxy, canned: Arc::default() };
+        let pair = Pair { consul, tidings, proxy, canned: Arc::default() };
         pair.respond("agent/self", [identity("dc1", "alpha")]);
+        pair.respond("operator/autopilot/health", [json!({ "FailureTolerance": 0, "Servers": [] })]);
         let (backend, canned) = (pair.consul.addr, Arc::clone(&pair.canned));
         thread::spawn(move || listener.incoming().flatten().for_each(|it| _ = serve(&it, backend, &canned)));
         pair
@@ -124,7 +139,9 @@ fn serve(mut client: &TcpStream, backend: SocketAddr, canned: &Canned) -> io::Re
         canned.lock().unwrap().get_mut(&path.replace("%2D", "-")).filter(|bodies| !bodies.is_empty())
     {
         let body = if bodies.len() > 1 { bodies.remove(0) } else { bodies[0].clone() };
-        return client.write_all(format!("HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n{body}").as_bytes());
+        let (status, body) = body["status"].as_u64().map_or((200, &body), |status| (status, &body["body"]));
+        return client
+            .write_all(format!("HTTP/1.1 {status} Canned\r\nconnection: close\r\n\r\n{body}").as_bytes());
     }
     let length = head.iter().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
     let mut forwarded = format!("{}\r\nconnection: close\r\n\r\n", head.join("\r\n")).into_bytes();

@@ -238,6 +238,11 @@ impl HttpClient {
         HttpClient { datacenter: flag.datacenter.as_deref().map(part), ..self }
     }
 
+    /// For requests that are expected to be denied or filtered.
+    pub(crate) fn silence_warnings(&self) {
+        self.warned.call_once(|| {});
+    }
+
     pub(crate) fn allowing_stale(self, allows_stale: bool) -> HttpClient {
         HttpClient { allows_stale, ..self }
     }

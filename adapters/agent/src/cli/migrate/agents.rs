@@ -5,8 +5,8 @@ use http::StatusCode;
 use serde::Deserialize;
 
 use super::api::{Api, ApiError, System};
-use super::consul_acl::{self, Directory, Token};
-use crate::access::{Level, Resource, Rights};
+use super::consul_acl::{self, Directory, Inconvertible, Token};
+use crate::access::{Level, Resource, Rights, Rule};
 use crate::cli::connection::web::{HttpFlags, REQUEST_TIMEOUT};
 use crate::cli::flags::Switch as _;
 use crate::cli::store::Store;
@@ -47,9 +47,22 @@ fn no_flags() -> Result<HttpFlags, Failure> {
     Ok(Flags::try_parse_from(["tidings"]).context("Error")?.web)
 }
 
+/// What a client presents to the agent.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Credentials {
+    /// The token and the client certificate, if they are set.
+    All,
+    Certificate,
+    None,
+}
+
 impl ConsulFlags {
-    /// Builds the client as any other command would, in an environment that has only Consul's variables and these flags.
     pub(super) fn api(&self, terminal: &mut Terminal<'_>) -> Result<Api, Failure> {
+        self.api_with(Credentials::All, terminal)
+    }
+
+    /// Builds the client as any other command would, in an environment that has only Consul's variables and these flags.
+    fn api_with(&self, credentials: Credentials, terminal: &mut Terminal<'_>) -> Result<Api, Failure> {
         let outer = terminal.env;
         let env = |name: &str| {
             let flag = match name {
@@ -67,22 +80,30 @@ impl ConsulFlags {
         };
         let mut terminal =
             Terminal { stdout: &mut *terminal.stdout, stderr: &mut *terminal.stderr, env: &env };
-        api(System::Consul, &no_flags()?, &mut terminal)
+        api(System::Consul, &no_flags()?, credentials, &mut terminal)
     }
 }
 
-fn api(system: System, flags: &HttpFlags, terminal: &mut Terminal<'_>) -> Result<Api, Failure> {
+fn api(
+    system: System,
+    flags: &HttpFlags,
+    credentials: Credentials,
+    terminal: &mut Terminal<'_>,
+) -> Result<Api, Failure> {
     // Both clients need the token, and a token file that is a pipe can be read only once.
-    let (token, outer) = (flags.token(terminal)?, terminal.env);
+    let token = if credentials == Credentials::All { flags.token(terminal)? } else { None };
+    let outer = terminal.env;
     let env = |name: &str| match name {
         "TIDINGS_HTTP_TOKEN" => token.clone(),
         _ if name.contains("_TOKEN") => None,
+        _ if name.contains("_CLIENT_") && credentials == Credentials::None => None,
         _ => flags.variable(name).or_else(|| outer(name)),
     };
     let terminal = &Terminal { stdout: &mut *terminal.stdout, stderr: &mut *terminal.stderr, env: &env };
     let web = no_flags()?;
-    let store = Store::new(web.client_with_limit(terminal, RESPONSE_MAX)?);
-    Ok(Api { system, client: web.client(terminal)?, store, timeout: REQUEST_TIMEOUT })
+    let store = Store::new(web.client_with_limit(terminal, RESPONSE_MAX)?).retrying_rate_limits();
+    let url = web.setting("TIDINGS_HTTP_ADDR", terminal).unwrap_or_default();
+    Ok(Api { system, url, client: web.client(terminal)?, store, timeout: REQUEST_TIMEOUT })
 }
 
 #[derive(Debug, Args)]
@@ -94,6 +115,20 @@ pub(super) struct AgentFlags {
     consul: ConsulFlags,
     #[command(flatten)]
     pub(super) web: HttpFlags,
+}
+
+impl AgentFlags {
+    /// A client for each system, indexed by [`System`].
+    pub(super) fn clients(
+        &self,
+        credentials: Credentials,
+        terminal: &mut Terminal<'_>,
+    ) -> Result<[Api; 2], Failure> {
+        Ok([
+            self.consul.api_with(credentials, terminal)?,
+            api(System::Tidings, &self.web, credentials, terminal)?,
+        ])
+    }
 }
 
 /// What an agent says about itself.
@@ -166,7 +201,24 @@ impl Need<'_> {
 #[derive(Default)]
 pub(super) struct Setup {
     pub(super) datacenter: String,
-    pub(super) both_have_acls: bool,
+    /// What the command's token may do, indexed by [`System`]. `None` if the agent has no ACLs.
+    rights: [Option<Rights>; 2],
+}
+
+impl Setup {
+    pub(super) const fn both_have_acls(&self) -> bool {
+        matches!(self.rights, [Some(_), Some(_)])
+    }
+
+    /// Whether only Consul has ACLs, which takes `-allow-no-acls`.
+    pub(super) const fn loses_acls(&self) -> bool {
+        matches!(self.rights, [Some(_), None])
+    }
+
+    /// For resources without names.
+    pub(super) fn may_read(&self, system: System, resource: Resource) -> bool {
+        self.rights[system as usize].as_ref().is_none_or(|rights| rights.allows(Level::Read, resource, b""))
+    }
 }
 
 pub(super) struct Agents {
@@ -183,7 +235,7 @@ impl Agents {
         needs: &[Need<'_>],
         terminal: &mut Terminal<'_>,
     ) -> Result<Agents, Failure> {
-        let (consul, tidings) = (flags.consul.api(terminal)?, api(System::Tidings, &flags.web, terminal)?);
+        let [consul, tidings] = flags.clients(Credentials::All, terminal)?;
         let mut agents =
             Agents { consul, tidings, setup: Setup::default(), allow_no_acls: flags.allow_no_acls };
         agents.setup = agents.check(needs).await?;
@@ -212,32 +264,43 @@ impl Agents {
         if needs.iter().any(|need| matches!(need, Need::OwnNode)) {
             same("node name", &old.node_name, &new.node_name)?;
         }
-        let had_acls = require(&self.consul, &old, needs).await?;
-        let has_acls = require(&self.tidings, &new, needs).await?;
-        if had_acls && !has_acls && !self.allow_no_acls {
+        let rights = [require(&self.consul, &old, needs).await?, require(&self.tidings, &new, needs).await?];
+        let setup = Setup { datacenter: old.datacenter, rights };
+        if setup.loses_acls() && !self.allow_no_acls {
             return Err(self.tidings.error(
                 "ACLs are off, so what Consul protects would be open to every client. Add the output of `tidings \
                  migrate acls` to the configuration, or pass -allow-no-acls",
             ));
         }
-        Ok(Setup { datacenter: old.datacenter, both_have_acls: had_acls && has_acls })
+        Ok(setup)
     }
 }
 
-/// Checks the token's rules, and returns whether the agent has ACLs. A response cannot show that it is complete, because
-/// Consul 1.8 filters lists without saying so.
-pub(super) async fn require(api: &Api, agent: &Config, needs: &[Need<'_>]) -> Result<bool, ApiError> {
+/// The rules that apply to a token in this datacenter.
+pub(super) async fn rules_of(
+    api: &Api,
+    token: &Token,
+    datacenter: &str,
+) -> Result<Result<Vec<Rule>, Inconvertible>, ApiError> {
+    if api.system == System::Tidings && !token.rules.is_empty() {
+        return Ok(consul_acl::parse_rules(&token.rules).map(|it| it.rules));
+    }
+    let mut directory = Directory::default();
+    directory.load(api, token).await?;
+    Ok(directory.flatten(token, datacenter).map(|grants| grants.rules()))
+}
+
+/// Checks the token's permissions, and returns them unless the agent has no ACLs. A response cannot show that it is
+/// complete, because Consul 1.8 filters lists without saying so.
+pub(super) async fn require(
+    api: &Api,
+    agent: &Config,
+    needs: &[Need<'_>],
+) -> Result<Option<Rights>, ApiError> {
     let Some(token) = api.get_unless::<Token>("acl/token/self", StatusCode::UNAUTHORIZED).await? else {
-        return Ok(false);
+        return Ok(None);
     };
-    let rules = match api.system {
-        System::Tidings => consul_acl::parse_rules(&token.rules).map(|it| it.rules),
-        System::Consul => {
-            let mut directory = Directory::default();
-            directory.load(api, &token).await?;
-            directory.flatten(&token, &agent.datacenter).map(|grants| grants.rules())
-        }
-    };
+    let rules = rules_of(api, &token, &agent.datacenter).await?;
     let rights =
         Rights::new(rules.map_err(|why| api.error(format!("cannot check this command's token: {why}")))?);
     for need in needs {
@@ -259,5 +322,5 @@ pub(super) async fn require(api: &Api, agent: &Config, needs: &[Need<'_>]) -> Re
             "the token lacks {lacking}, so the result could be incomplete; use a token with that permission"
         )));
     }
-    Ok(true)
+    Ok(Some(rights))
 }

@@ -7,10 +7,14 @@ use http::{Method, StatusCode};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer};
 use thiserror::Error;
+use tokio::time::{Instant, sleep};
 
 use crate::cli::connection::web::{HttpClient, Reply, RequestError};
 use crate::cli::store::Store;
 use crate::cli::terminal::Failure;
+
+/// The first pause after a response with status 429. It doubles with each further one.
+const RATE_LIMIT_PAUSE: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum System {
@@ -43,6 +47,10 @@ impl fmt::Display for System {
 pub(super) struct ApiError {
     system: System,
     reason: String,
+    /// The status of the response, if that is the error.
+    pub(super) status: Option<StatusCode>,
+    /// The same request may succeed later.
+    pub(super) is_transient: bool,
 }
 
 impl From<ApiError> for Failure {
@@ -53,6 +61,8 @@ impl From<ApiError> for Failure {
 
 pub(super) struct Api {
     pub(super) system: System,
+    /// The agent's address, with its scheme.
+    pub(super) url: String,
     pub(super) client: HttpClient,
     pub(super) store: Store,
     pub(super) timeout: Duration,
@@ -60,16 +70,38 @@ pub(super) struct Api {
 
 impl Api {
     pub(super) fn error(&self, reason: impl Into<String>) -> ApiError {
-        ApiError { system: self.system, reason: reason.into() }
+        ApiError { system: self.system, reason: reason.into(), status: None, is_transient: false }
     }
 
     /// Adds the name of the system to an error.
     pub(super) fn named<T>(&self, result: Result<T, RequestError>) -> Result<T, ApiError> {
-        result.map_err(|(RequestError::Unavailable(why) | RequestError::Refused(why))| self.error(why))
+        result.map_err(|error| match error {
+            RequestError::Unavailable(why) => ApiError { is_transient: true, ..self.error(why) },
+            RequestError::Refused(why) => self.error(why),
+        })
     }
 
-    async fn request(&self, method: Method, path: &str, body: String) -> Result<Reply, ApiError> {
+    /// Returns the first response, whatever its status.
+    pub(super) async fn request_once(
+        &self,
+        method: Method,
+        path: &str,
+        body: String,
+    ) -> Result<Reply, ApiError> {
         self.named(self.client.request(method, &format!("/v1/{path}"), body, self.timeout).await)
+    }
+
+    /// Waits out a rate limit, for up to half of the timeout. An agent has not acted on a request that it limits.
+    async fn request(&self, method: Method, path: &str, body: String) -> Result<Reply, ApiError> {
+        let (end, mut pause) = (Instant::now() + self.timeout / 2, RATE_LIMIT_PAUSE);
+        loop {
+            let reply = self.request_once(method.clone(), path, body.clone()).await?;
+            if reply.status != StatusCode::TOO_MANY_REQUESTS || Instant::now() + pause > end {
+                return Ok(reply);
+            }
+            sleep(pause).await;
+            pause *= 2;
+        }
     }
 
     fn success(&self, path: &str, reply: Reply) -> Result<Reply, ApiError> {
@@ -77,7 +109,11 @@ impl Api {
         let route = if path.starts_with("query") { "query" } else { path };
         match reply.status {
             StatusCode::OK => Ok(reply),
-            _ => Err(self.error(format!("/v1/{route}: {}", reply.error_text()))),
+            status => Err(ApiError {
+                status: Some(status),
+                is_transient: status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS,
+                ..self.error(format!("/v1/{route}: {}", reply.error_text()))
+            }),
         }
     }
 

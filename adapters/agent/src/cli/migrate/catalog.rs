@@ -1,6 +1,6 @@
 //! `migrate catalog`: imports prepared queries and external nodes, which no agent's configuration defines.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Parser;
 use http::Method;
@@ -13,12 +13,16 @@ use super::api::{Api, ApiError, nullable};
 use super::consul_acl::Link;
 use super::instance::{Check, Instance, Registrations};
 use super::report::{Progress, Report};
+use super::tenancy;
 use crate::catalog::SERF_HEALTH;
 use crate::catalog::registration::RegistrationError;
-use crate::cli::connection::web::part;
+use crate::cli::connection::web::{part, typed};
 use crate::cli::flags::Switch as _;
 use crate::cli::terminal::{Failure, Terminal, no_words};
 use crate::lookup::query::PreparedQuery;
+
+pub(super) const SEVERAL_PORTS: &str =
+    "an instance has only one port in Tidings; register each of its `Ports` as a separate instance";
 
 #[derive(Debug, Parser)]
 #[command(
@@ -53,6 +57,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let known_nodes = read_nodes(tidings, |name, _| nodes.contains_key(name), terminal).await?;
     let mut progress = Progress::new("Importing queries and nodes", queries.len() + nodes.len());
     let mut import = Import { api: tidings, flags: &flags, report: Report::default(), unchanged: 0 };
+    import.report.problems.extend(tenancy::left_behind(consul).await?);
     for (id, query) in &queries {
         import.query(id, query, known_queries.get(id)).await;
         progress.advance(1, terminal);
@@ -96,6 +101,8 @@ pub(super) struct CatalogNode {
     pub(super) node: Node,
     has_agent: bool,
     pub(super) registered: Registrations,
+    /// The IDs of the instances with `Ports` that `Port` does not cover.
+    pub(super) with_several_ports: BTreeSet<String>,
 }
 
 /// The body of `/v1/catalog/register`.
@@ -146,7 +153,7 @@ pub(super) async fn read_nodes(
     #[derive(Deserialize)]
     struct Listing {
         #[serde(rename = "Services", deserialize_with = "nullable")]
-        instances: BTreeMap<String, Instance>,
+        instances: BTreeMap<String, Value>,
     }
     let all: Vec<Node> = api.list("catalog/nodes").await?;
     // A new member can be in Consul's catalog before its `serfHealth` check is.
@@ -166,14 +173,19 @@ pub(super) async fn read_nodes(
             && let Some(Listing { instances }) =
                 api.get(&format!("catalog/node/{}", part(&node.name))).await?
         {
-            nodes.insert(
-                name,
-                CatalogNode { node, has_agent, registered: Registrations::new(instances, checks) },
-            );
+            let with_several_ports =
+                instances.iter().filter(|(_, it)| has_several_ports(it)).map(|(id, _)| id.clone()).collect();
+            let instances = instances.into_iter().map(|(id, it)| Ok((id, api.named(typed(&it))?)));
+            let registered = Registrations::new(instances.collect::<Result<_, ApiError>>()?, checks);
+            nodes.insert(name, CatalogNode { node, has_agent, registered, with_several_ports });
         }
         progress.advance(1, terminal);
     }
     Ok(nodes)
+}
+
+fn has_several_ports(instance: &Value) -> bool {
+    instance["Ports"].as_array().is_some_and(|ports| ports.iter().any(|it| it["Port"] != instance["Port"]))
 }
 
 struct Import<'a> {
@@ -249,6 +261,10 @@ impl Import<'_> {
             let label = format!("{id:?} on {label}");
             if instance.is_mesh() {
                 self.skip(&label, "Tidings has no service mesh");
+                continue;
+            }
+            if node.with_several_ports.contains(id) {
+                self.skip(&label, SEVERAL_PORTS);
                 continue;
             }
             let is_equal = known.and_then(|known| {

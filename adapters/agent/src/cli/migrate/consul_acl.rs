@@ -14,6 +14,8 @@ use crate::config::hcl;
 
 /// The built-in policy can be renamed, so only its ID identifies it.
 const GLOBAL_MANAGEMENT_ID: &str = "00000000-0000-0000-0000-000000000001";
+/// The name in Tidings of the templated policy `builtin/dns`.
+const DNS_POLICY: &str = "consul-builtin-dns";
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
@@ -101,7 +103,13 @@ fn parse_consul_rules(text: &str) -> Result<RuleSet, Inconvertible> {
 /// Reads all rules or none, because any rule may restrict a broader one.
 fn read_rules(value: &Value) -> Result<RuleSet, Inconvertible> {
     let mut set = RuleSet::default();
-    for (word, value) in entries(value).unwrap_or_default() {
+    let all = entries(value).ok_or_else(|| Inconvertible("the rules are not an object".to_owned()))?;
+    for (word, value) in all {
+        // Workload identities exist only in the service mesh, so their rules restrict nothing that Tidings has.
+        if matches!(word, "identity" | "identity_prefix") {
+            set.has_mesh_rules = true;
+            continue;
+        }
         rules::read(word, value, &mut set.rules).map_err(|fault| Inconvertible(fault.reason))?;
         set.has_mesh_rules |= matches!(word, "mesh" | "peering");
         for (name, body) in entries(value).unwrap_or_default() {
@@ -114,6 +122,12 @@ fn read_rules(value: &Value) -> Result<RuleSet, Inconvertible> {
         }
     }
     Ok(set)
+}
+
+fn dns_rules() -> RuleSet {
+    let rules =
+        [Resource::Node, Resource::Service, Resource::Query].map(|it| Rule::prefix(it, "", Level::Read));
+    RuleSet { rules: rules.into(), ..RuleSet::default() }
 }
 
 /// In the legacy syntax, every name is a prefix, and Consul ignores `acl` and the `_prefix` forms.
@@ -190,7 +204,7 @@ impl Directory {
             Policy { name: GLOBAL_MANAGEMENT.to_owned(), scope: Scope::default(), rules }
         } else {
             let Shown { name, rules, datacenters } = api.get(&format!("acl/policy/{}", part(id))).await?;
-            let is_usable = check_name(&name).is_ok() && name != GLOBAL_MANAGEMENT;
+            let is_usable = check_name(&name).is_ok() && ![GLOBAL_MANAGEMENT, DNS_POLICY].contains(&&*name);
             let name = if is_usable { name } else { unique_name(&name, id) };
             let rules = match api.system {
                 System::Consul => parse_consul_rules(&rules),
@@ -227,6 +241,9 @@ impl Directory {
                 {
                     ("builtin/service", Some(Link { name, .. })) => grants.services.insert(name.clone()),
                     ("builtin/node", Some(Link { name, .. })) => grants.nodes.insert(name.clone()),
+                    ("builtin/dns", _) => {
+                        grants.policies.insert(DNS_POLICY.to_owned(), dns_rules()).is_none()
+                    }
                     (name, _) => {
                         return Err(Inconvertible(format!("the templated policy {name:?} is not supported")));
                     }

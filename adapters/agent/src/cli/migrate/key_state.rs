@@ -3,7 +3,7 @@
 //! Each import leaves a record in the Tidings store, with an index of each system. A record has no key names or hashes,
 //! because other ACL rules apply to the record than to the keys.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
 use serde::{Deserialize, Serialize};
@@ -17,6 +17,8 @@ use crate::cli::store::{Condition, decode_value};
 
 /// The prefix of the import records.
 pub(super) const RECORDS: &str = ".tidings-migrate/";
+/// The prefix of the results of `verify`.
+pub(super) const HOST_RECORDS: &str = ".tidings-migrate/hosts/";
 
 pub(super) type Entries = BTreeMap<String, KvEntry>;
 
@@ -29,6 +31,61 @@ pub(super) struct Record {
     consul_index: u64,
     /// The highest `ModifyIndex` of those keys in Tidings.
     tidings_index: u64,
+    /// The keys of an import with `-remaining`. `prefix` then matches no key, so that version 0.4.0, which ignores this
+    /// field, does not take the excluded keys for imported.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    remaining: Option<Selection>,
+}
+
+impl Record {
+    /// A record that covers no keys.
+    pub(super) fn of_nothing() -> Record {
+        Record { prefix: RECORDS.to_owned(), consul_index: 0, tidings_index: 0, remaining: None }
+    }
+
+    fn prefix(&self) -> &str {
+        self.remaining.as_ref().map_or(&self.prefix, |selection| &selection.prefix)
+    }
+
+    fn covers(&self, key: &str) -> bool {
+        self.remaining
+            .as_ref()
+            .map_or_else(|| key.starts_with(&self.prefix), |selection| selection.contains(key))
+    }
+}
+
+/// The keys under a prefix, except for those under some longer prefixes.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct Selection {
+    pub(super) prefix: String,
+    pub(super) except: BTreeSet<String>,
+}
+
+impl Selection {
+    pub(super) fn all(prefix: &str) -> Selection {
+        Selection { prefix: prefix.to_owned(), except: BTreeSet::new() }
+    }
+
+    /// Leaves out the longer prefixes that have their own import.
+    pub(super) async fn remaining(tidings: &Api, prefix: &str) -> Result<Selection, ApiError> {
+        let records = read_records(tidings).await?;
+        let longer = records.iter().map(Record::prefix).filter(|it| *it != prefix && it.starts_with(prefix));
+        Ok(Selection { prefix: prefix.to_owned(), except: longer.map(str::to_owned).collect() })
+    }
+
+    fn contains(&self, key: &str) -> bool {
+        key.starts_with(&self.prefix) && !self.except.iter().any(|prefix| key.starts_with(prefix))
+    }
+}
+
+async fn read_records(api: &Api) -> Result<Vec<Record>, ApiError> {
+    let entries = api.named(api.store.below(RECORDS).await)?;
+    let parse = |entry: &KvEntry| {
+        serde_json::from_slice(&api.named(decode_value(entry))?)
+            .map_err(|_| api.error(format!("{:?} is not an import record; delete it", entry.key)))
+    };
+    entries.iter().filter(|entry| !entry.key.starts_with(HOST_RECORDS)).map(parse).collect()
 }
 
 pub(super) fn highest_index(entries: &Entries) -> u64 {
@@ -52,11 +109,11 @@ pub(super) struct KeyState {
     records: Vec<Record>,
 }
 
-pub(super) async fn read_entries(api: &Api, prefix: &str) -> Result<Entries, ApiError> {
+pub(super) async fn read_entries(api: &Api, keys: &Selection) -> Result<Entries, ApiError> {
     let mut entries = Entries::new();
-    for entry in api.named(api.store.below(prefix).await)? {
+    for entry in api.named(api.store.below(&keys.prefix).await)? {
         let key = entry.key.clone();
-        if api.system == System::Tidings && key.starts_with(RECORDS) {
+        if !keys.contains(&key) || api.system == System::Tidings && key.starts_with(RECORDS) {
             continue;
         }
         // JSON replaces invalid bytes, so the listed name may not be the real one.
@@ -77,17 +134,10 @@ fn content(entry: &KvEntry) -> (&str, u64) {
 }
 
 impl KeyState {
-    pub(super) async fn read(agents: &Agents, prefix: &str) -> Result<KeyState, ApiError> {
-        let (api, mut records) = (&agents.tidings, Vec::new());
-        for entry in api.named(api.store.below(RECORDS).await)? {
-            let record = serde_json::from_slice(&api.named(decode_value(&entry))?);
-            records.push(
-                record
-                    .map_err(|_| api.error(format!("{:?} is not an import record; delete it", entry.key)))?,
-            );
-        }
+    pub(super) async fn read(agents: &Agents, keys: &Selection) -> Result<KeyState, ApiError> {
+        let records = read_records(&agents.tidings).await?;
         let (consul, tidings) =
-            tokio::try_join!(read_entries(&agents.consul, prefix), read_entries(api, prefix))?;
+            tokio::try_join!(read_entries(&agents.consul, keys), read_entries(&agents.tidings, keys))?;
         Ok(KeyState { consul, tidings, records })
     }
 
@@ -102,7 +152,7 @@ impl KeyState {
             return None;
         }
         // Prefixes can be nested, so several imports may cover the key.
-        let imports = || self.records.iter().filter(|record| key.starts_with(&record.prefix));
+        let imports = || self.records.iter().filter(|record| record.covers(key));
         let consul_index = imports().map(|record| record.consul_index).max().unwrap_or(0);
         let tidings_index = imports().map(|record| record.tidings_index).max().unwrap_or(0);
         // If one system has had the key since the import, then the other has deleted it.
@@ -119,11 +169,18 @@ impl KeyState {
     }
 
     /// Records the import. There must be no differences.
-    pub(super) async fn record(&self, api: &Api, prefix: &str) -> Result<(), ApiError> {
+    pub(super) async fn record(&self, api: &Api, keys: &Selection) -> Result<(), ApiError> {
         let (consul_index, tidings_index) = (highest_index(&self.consul), highest_index(&self.tidings));
-        let record = Record { prefix: prefix.to_owned(), consul_index, tidings_index };
+        let remaining = (!keys.except.is_empty()).then(|| keys.clone());
+        // An earlier import of the whole prefix keeps its record, which still applies to the excluded keys.
+        let (prefix, folder) =
+            if remaining.is_some() { (RECORDS, "remaining/") } else { (&*keys.prefix, "") };
+        let record = Record { prefix: prefix.to_owned(), consul_index, tidings_index, remaining };
         if !self.records.contains(&record) {
-            let key = format!("{RECORDS}{}", BASE64_URL_SAFE_NO_PAD.encode(sha256(&[prefix.as_bytes()])));
+            let key = format!(
+                "{RECORDS}{folder}{}",
+                BASE64_URL_SAFE_NO_PAD.encode(sha256(&[keys.prefix.as_bytes()]))
+            );
             api.named(
                 api.store.put(key.as_bytes(), json!(record).to_string().into(), 0, Condition::Always).await,
             )?;

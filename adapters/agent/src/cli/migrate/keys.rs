@@ -9,8 +9,9 @@ use tokio::time::{Instant, sleep};
 
 use super::agents::{AgentFlags, Agents, Need};
 use super::api::{Api, ApiError};
-use super::key_state::{Difference, Entries, KeyState, RECORDS, highest_index, read_entries};
+use super::key_state::{Difference, Entries, KeyState, RECORDS, Selection, highest_index, read_entries};
 use super::report::{Progress, Report, examples};
+use super::tenancy;
 use crate::access::{Level, Resource};
 use crate::cli::flags::Switch as _;
 use crate::cli::kv;
@@ -41,6 +42,9 @@ pub(crate) struct Flags {
     /// Discard the changes that were made under the prefix in Tidings
     #[arg(long, switch = false)]
     force: bool,
+    /// Leave out the longer prefixes that have been imported separately, and their locks
+    #[arg(long, switch = false)]
+    remaining: bool,
     /// How long to wait for locks in Consul to be released
     #[arg(long, value_name = "TIME", default_value = "0s", value_parser = duration::parse)]
     wait: Duration,
@@ -59,10 +63,16 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     };
     let needs = [prefix, RECORDS].map(|prefix| Need::All(Level::Read, Resource::Key, prefix));
     let agents = Agents::connect(&flags.agents, &needs, terminal).await?;
-    wait_for_locks(&agents.consul, prefix, flags.wait, terminal).await?;
-    let mut state = agents.tidings.store.wait(terminal, KeyState::read(&agents, prefix)).await?;
+    let keys = match flags.remaining {
+        true => agents.tidings.store.wait(terminal, Selection::remaining(&agents.tidings, prefix)).await?,
+        false => Selection::all(prefix),
+    };
+    // Other namespaces and partitions can have keys under any prefix, but only / asks for everything.
+    let problems = if prefix.is_empty() { tenancy::left_behind(&agents.consul).await? } else { Vec::new() };
+    wait_for_locks(&agents.consul, &keys, flags.wait, terminal).await?;
+    let mut state = agents.tidings.store.wait(terminal, KeyState::read(&agents, &keys)).await?;
     let changes = state.differences();
-    if state.consul.is_empty() && !changes.iter().any(|change| change.was_imported) {
+    if state.consul.is_empty() && !flags.remaining && !changes.iter().any(|change| change.was_imported) {
         return Err(Failure::Nothing(format!("Consul has no keys under {prefix:?}")));
     }
     check(&state, &changes, &flags)?;
@@ -73,20 +83,23 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         changes.len() - written,
         state.consul.len() - written,
     );
-    let mut report = Report { summary, ..Report::default() };
+    let mut report = Report { summary, problems, ..Report::default() };
+    report.notes.extend(
+        keys.except.iter().map(|prefix| format!("Skipped {prefix:?}, which was imported separately")),
+    );
     if flags.dry_run {
         let verb = |change: &Difference<'_>| if change.consul.is_some() { "write" } else { "delete" };
         report.notes.extend(changes.iter().map(|change| format!("Would {} {:?}", verb(change), change.key)));
     } else {
         report.problems.extend(raise_index(&agents, &state, prefix).await?);
         write_all(&agents.tidings, &changes, terminal).await?;
-        state.tidings = read_entries(&agents.tidings, prefix).await?;
+        state.tidings = read_entries(&agents.tidings, &keys).await?;
         if !state.differences().is_empty() {
             return Err(changed_meanwhile(&agents.tidings).into());
         }
         // Before the last check, so that the next run recognizes these writes.
-        state.record(&agents.tidings, prefix).await?;
-        if read_entries(&agents.consul, prefix).await? != state.consul {
+        state.record(&agents.tidings, &keys).await?;
+        if read_entries(&agents.consul, &keys).await? != state.consul {
             return Err(changed_meanwhile(&agents.consul).into());
         }
     }
@@ -105,13 +118,13 @@ fn locks(entries: &Entries) -> Vec<String> {
 
 async fn wait_for_locks(
     api: &Api,
-    prefix: &str,
+    keys: &Selection,
     limit: Duration,
     terminal: &mut Terminal<'_>,
 ) -> Result<(), ApiError> {
     let (started, mut shown) = (Instant::now(), Vec::new());
     while started.elapsed() < limit {
-        let held = locks(&read_entries(api, prefix).await?);
+        let held = locks(&read_entries(api, keys).await?);
         if held.is_empty() {
             break;
         }
@@ -134,7 +147,11 @@ fn check(state: &KeyState, changes: &[Difference<'_>], flags: &Flags) -> Result<
             locks(&state.consul),
             "are locked in Consul. Stop the application, and use -wait until its sessions end",
         ),
-        (locks(&state.tidings), "are locked in Tidings, so an application already uses the prefix there"),
+        (
+            locks(&state.tidings),
+            "are locked in Tidings, so an application already uses the prefix there. To leave out the prefixes that \
+             have moved, pass -remaining",
+        ),
         (
             deleted.map(|change| format!("{:?}", change.key)).collect(),
             "were deleted in Consul, so Tidings has the only copy. Pass -delete if you want them gone there too",

@@ -14,5 +14,5 @@ mod mirror_plan;
 mod mirror_reading;
 mod report;
 pub(super) mod services;
+mod tenancy;
 pub(super) mod verify;
-mod verify_tokens;

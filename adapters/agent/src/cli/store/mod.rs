@@ -71,6 +71,7 @@ pub(super) struct Store {
     client: HttpClient,
     /// Why the first request had to be repeated.
     missing: watch::Sender<Option<String>>,
+    retries_rate_limits: bool,
 }
 
 /// Encodes a key for a URL. `None`: path cleaning would alter it, or it is too long; it then needs a transaction.
@@ -87,7 +88,12 @@ pub(super) fn in_path(bytes: impl AsRef<[u8]>) -> Option<String> {
 
 impl Store {
     pub(super) fn new(client: HttpClient) -> Store {
-        Store { client, missing: watch::Sender::new(None) }
+        Store { client, missing: watch::Sender::new(None), retries_rate_limits: false }
+    }
+
+    /// Also repeats requests that get status 429.
+    pub(super) fn retrying_rate_limits(self) -> Store {
+        Store { retries_rate_limits: true, ..self }
     }
 
     /// Waits for the outcome of requests to this store, and warns if they have to be repeated: once for each command.
@@ -119,8 +125,9 @@ impl Store {
         loop {
             let begun = Instant::now();
             let reply = self.client.request(method.clone(), path, body.clone(), limit).await?;
+            let is_limited = self.retries_rate_limits && reply.status == StatusCode::TOO_MANY_REQUESTS;
             // The next attempt may take as long as this one.
-            if !reply.has_missed_store() || Instant::now() + RETRY + begun.elapsed() > end {
+            if !(is_limited || reply.has_missed_store()) || Instant::now() + RETRY + begun.elapsed() > end {
                 return Ok(reply);
             }
             self.missing.send_if_modified(|missing| missing.replace(reply.error_text()).is_none());

@@ -27,7 +27,7 @@ use crate::catalog::json;
 use crate::control::Left;
 use crate::filter::selectors;
 use crate::log::{Format, Level};
-use crate::operations::stats;
+use crate::operations::{revision, stats};
 use crate::util::go;
 use crate::util::quote::redacted;
 use crate::util::version::{COMMIT, VERSION as OWN_VERSION};
@@ -59,6 +59,7 @@ pub(super) async fn itself(api: &ConsulApi, request: &Request) -> Response {
     let stats = node.stats().await.unwrap_or_default();
     let configured = services::configured(api, &request.caller).await;
     let (is_server, leader) = (role::is_server(api), role::is_leader(api).to_string());
+    let (watches, working) = api.operator.as_ref().map(|it| it.local.watch_counts()).unwrap_or_default();
     let datacenters = 1 + api.federation.routes().by_distance().len();
     Response::json(json!({
         "Config": {
@@ -102,6 +103,7 @@ pub(super) async fn itself(api: &ConsulApi, request: &Request) -> Response {
             "build": { "prerelease": "", "revision": "", "version": VERSION, "tidings": OWN_VERSION },
             "consul": { "server": is_server.to_string(), "leader": leader, "known_datacenters": datacenters.to_string() },
             "serf_lan": stats::common(&stats),
+            "watches": { "configured": watches.to_string(), "working": working.to_string() },
         },
         "Meta": meta,
     }))
@@ -192,7 +194,14 @@ pub(super) async fn members(api: &ConsulApi, request: &Request) -> Result<Respon
     }
     let view = api.control.node().view();
     let visible = view.iter().filter(|it| request.caller.sees(Resource::Node, it.name()));
-    Ok(Response::json(visible.map(|it| member(api, it, &[])).filter(|it| filter.passes(it)).collect()))
+    let describe = |it: &Member| {
+        let mut described = member(api, it, &[]);
+        if request.params.has("revisions") {
+            described["TidingsRevision"] = revision::of(api.control.node(), it.name()).into();
+        }
+        described
+    };
+    Ok(Response::json(visible.map(describe).filter(|it| filter.passes(it)).collect()))
 }
 
 pub(super) async fn join(api: &ConsulApi, request: &Request) -> Response {

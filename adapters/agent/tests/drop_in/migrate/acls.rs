@@ -5,7 +5,7 @@ use std::fs;
 use chrono::{Days, SecondsFormat, Utc};
 use serde_json::{Value, json};
 
-use super::{Agent, Pair, identity};
+use super::{Agent, Pair, identity, with_status};
 use crate::support::web::send;
 
 const POLICIES: [(&str, &str); 7] = [
@@ -146,7 +146,8 @@ fn tokens_that_changed_after_their_conversion_fail_the_verification() {
     let dir = pair.tidings.dir.path();
     fs::write(dir.join("token"), format!("secret-{admin}")).unwrap();
     let agent = Agent::start(&[&format!("-config-file={}", dir.join("a.hcl").display())]);
-    let verify = format!("verify -token-file=token -http-addr={}", agent.addr);
+    // The simulated Consul enforces no ACLs.
+    let verify = format!("verify -skip=http -token-file=token -http-addr={}", agent.addr);
     pair.expect(&verify, 0, &[]);
 
     // A short wait reads the tokens only at its start and end, so it never gets the third, matching response.
@@ -159,5 +160,76 @@ fn tokens_that_changed_after_their_conversion_fail_the_verification() {
     pair.expect(&verify, 2, &[&format!("{app}\" cannot be compared"), "Problems found: 1"]);
     list([&admin, &late]);
     pair.expect(&verify, 2, &[&format!("{app}\" was deleted in Consul"), &format!("{late}\" is missing")]);
-    pair.expect(&format!("{verify} -acls=false"), 0, &[]);
+    pair.expect(&format!("{verify} -acls=false"), 0, &["Not checked: tokens (skipped with -acls=false)"]);
+}
+
+/// Converts one token with these rules and a rule that lets it read all keys. Returns an agent with the result.
+fn convert_with_broad_policy(rules: &str) -> Agent {
+    let pair = consul_with(&[("t", with(&["all", "narrow"]))]);
+    pair.respond("acl/policy/narrow", [json!({ "Name": "narrow", "Rules": rules })]);
+    assert_ne!(pair.command("acls a.hcl").output().unwrap().status.code(), Some(1), "{rules}");
+    Agent::start(&[&format!("-config-file={}", pair.tidings.dir.path().join("a.hcl").display())])
+}
+
+#[tokio::test]
+async fn a_deny_rule_is_kept_or_its_token_is_left_out() {
+    for rules in [
+        r#"{"key": {"müll": {"policy": "deny"}}, "key": {"b": {"policy": "read"}}}"#,
+        r#"{"key": {"müll": {"policy": "deny"}, "müll": {"policy": "read"}}}"#,
+        r#"key = { "müll" = { policy = "deny" } } key = { "b" = { policy = "read" } }"#,
+        r#"key = [{ "müll" = { policy = "deny" } }] key = [{ "b" = { policy = "read" } }]"#,
+        r#"key "müll" { policy = "deny" } key "müll" { policy = "read" }"#,
+        r#"key_prefix "m\xc3" { policy = "deny" }"#,
+    ] {
+        assert_ne!(
+            allows(&convert_with_broad_policy(rules), "t", "key:read:müll").await,
+            Some(true),
+            "{rules}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn escapes_in_a_rule_are_bytes_as_in_consul() {
+    for name in [r"m\xc3\xbcll", r"m\303\274ll", r"m\u00fcll"] {
+        let agent = convert_with_broad_policy(&format!(r#"key "{name}" {{ policy = "deny" }}"#));
+        assert_eq!(allows(&agent, "t", "key:read:müll").await, Some(false), "{name}");
+    }
+}
+
+#[tokio::test]
+async fn the_dns_template_and_policies_with_identity_rules_are_converted() {
+    let template = json!({ "TemplatedPolicies": [{ "TemplateName": "builtin/dns" }] });
+    let pair = consul_with(&[("dns", template), ("mesh", with(&["identity"]))]);
+    let rules = r#"identity_prefix "" { policy = "read" intentions = "read" } key "a" { policy = "read" }"#;
+    pair.respond("acl/policy/identity", [json!({ "Name": "identity", "Rules": rules })]);
+    pair.expect("acls a.hcl", 0, &["tokens: 2", "Skipped the service mesh rules of policy \"identity\""]);
+    let agent = Agent::start(&[&format!("-config-file={}", pair.tidings.dir.path().join("a.hcl").display())]);
+    for (token, permission, expected) in [
+        ("dns", "node:read:a", true),
+        ("dns", "service:read:a", true),
+        ("dns", "query:read:a", true),
+        ("dns", "service:write:a", false),
+        ("dns", "key:read:a", false),
+        ("mesh", "key:read:a", true),
+        ("mesh", "service:read:a", false),
+    ] {
+        assert_eq!(allows(&agent, token, permission).await, Some(expected), "{token} {permission}");
+    }
+}
+
+#[test]
+fn a_token_is_skipped_only_if_it_was_deleted_after_the_listing() {
+    let pair = consul_with(&[("kept", with(&["read"])), ("gone", with(&["read"]))]);
+    let [kept, gone] = ["kept", "gone"].map(|id| json!({ "AccessorID": id }));
+    for status in [403, 404] {
+        pair.respond("acl/token/gone", [with_status(status, json!("ACL not found"))]);
+        pair.respond("acl/tokens", [json!([kept, gone])]);
+        pair.expect("acls a.hcl", 1, &["ACL not found"]);
+        pair.respond("acl/tokens", [json!([kept, gone]), json!([kept])]);
+        pair.expect("acls a.hcl", 0, &["tokens: 1"]);
+    }
+    pair.respond("acl/policy/old", [with_status(403, json!("ACL not found"))]);
+    pair.respond("acl/policies", [json!([{ "ID": "old" }]), json!([])]);
+    pair.expect("acls a.hcl", 0, &["policies: 1"]);
 }

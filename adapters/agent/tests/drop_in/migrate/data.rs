@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Agent, Pair};
+use super::{Agent, Pair, with_status};
 use crate::support::until;
 use crate::support::web::request;
 
@@ -94,6 +94,68 @@ fn a_prefix_that_is_in_use_does_not_move() {
     pair.respond("kv/c/", [json!([{ "Key": "c/1", "CreateIndex": 1 }, { "Key": "c/\u{fffd}" }])]);
     pair.expect("keys c/", 1, &["not valid UTF-8"]);
     assert!(pair.tidings.get("kv/c/1").is_null());
+}
+
+#[test]
+fn the_remaining_keys_move_around_an_application_that_has_moved() {
+    let pair @ Pair { consul, tidings, .. } = &Pair::start();
+    for key in ["a/data", "a/other", "b", "c/1"] {
+        consul.put(&format!("kv/{key}"), "old");
+    }
+    pair.expect("keys a/", 0, &[]);
+    let session = tidings.put("session/create", "{}")["ID"].as_str().unwrap().to_owned();
+    tidings.put(&format!("kv/a/lock?acquire={session}"), "");
+    tidings.put("kv/a/data", "new");
+    consul.put("kv/a/other", "late");
+    consul.put("kv/c/1", "later");
+    let before = contents(tidings);
+    pair.expect("keys /", 1, &["locked in Tidings", "-remaining"]);
+    pair.expect("keys -remaining /", 0, &["Skipped \"a/\"", "2 written"]);
+    pair.expect("keys -remaining /", 0, &["0 written, 0 deleted, 2 unchanged"]);
+    assert_eq!(contents(tidings), before);
+
+    // The record covers the remaining keys, and hides no change under the prefix that it left out.
+    tidings.put("kv/b", "new");
+    let found = ["changed only in Tidings: 3", "\"a/other\" has changed in Consul", "Problems found: 1"];
+    pair.expect("verify", 2, &found);
+    pair.expect("keys -remaining /", 1, &["have changed in Tidings"]);
+}
+
+#[test]
+fn a_rate_limit_is_waited_out() {
+    let pair = Pair::start();
+    let limited = with_status(429, json!("rate limit exceeded"));
+    pair.respond("query", [limited.clone(), limited.clone(), json!([])]);
+    pair.expect("catalog", 0, &[]);
+    pair.respond("kv/a/", [limited, json!([{ "Key": "a/1", "CreateIndex": 1, "ModifyIndex": 1 }])]);
+    pair.expect("keys a/", 0, &["1 written"]);
+}
+
+#[test]
+fn namespaces_partitions_and_several_ports_are_named() {
+    let pair = Pair::start();
+    pair.consul.put("kv/a", "");
+    pair.respond("namespaces", [json!([{ "Name": "default" }])]);
+    pair.expect("keys /", 0, &[]);
+    pair.expect("verify -final", 0, &[]);
+    pair.respond("namespaces", [json!([{ "Name": "default" }, { "Name": "team" }])]);
+    pair.respond("partitions", [json!([{ "Name": "east" }])]);
+    for command in ["verify -final", "catalog", "keys /"] {
+        pair.expect(command, 2, &["namespace \"team\"", "partition \"east\""]);
+    }
+
+    let external =
+        json!({ "Node": "rds", "Address": "192.0.2.1", "Service": { "Service": "db", "Port": 1 } });
+    for agent in [&pair.consul, &pair.tidings] {
+        agent.put("catalog/register", &external);
+    }
+    pair.expect("verify -final -skip=namespaces", 0, &["not checked: namespaces"]);
+    let mut node = pair.consul.get("catalog/node/rds");
+    node["Services"]["db"]["Ports"] = json!([{ "Name": "sql", "Port": 1 }, { "Name": "admin", "Port": 2 }]);
+    pair.respond("catalog/node/rds", [node]);
+    for command in ["verify -final -skip=namespaces", "catalog"] {
+        pair.expect(command, 2, &["node \"rds\": an instance has only one port"]);
+    }
 }
 
 #[test]

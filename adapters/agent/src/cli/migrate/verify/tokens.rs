@@ -2,19 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use super::acls::{has_expired, read_acls, token_name};
-use super::agents::Agents;
-use super::api::ApiError;
-use super::consul_acl::{Directory, Token};
+use super::checklist::Outcome;
 use crate::access::{ANONYMOUS, Rights};
+use crate::cli::migrate::acls::{has_expired, read_acls, token_name};
+use crate::cli::migrate::agents::Agents;
+use crate::cli::migrate::api::ApiError;
+use crate::cli::migrate::consul_acl::{Directory, Token};
 use crate::cli::terminal::Terminal;
 use crate::util::uuid;
 
-/// Describes each difference. Both systems must have ACLs.
-pub(super) async fn differences(
-    agents: &Agents,
-    terminal: &mut Terminal<'_>,
-) -> Result<Vec<String>, ApiError> {
+/// Both systems must have ACLs.
+pub(super) async fn compare(agents: &Agents, terminal: &mut Terminal<'_>) -> Result<Outcome, ApiError> {
     let rights = |directory: &Directory, token: &Token| {
         directory.flatten(token, &agents.setup.datacenter).map(|grants| Rights::new(grants.rules()))
     };
@@ -43,7 +41,7 @@ pub(super) async fn differences(
     }
     let revoked = converted.into_values().map(|token| token.description).filter(|name| name != ANONYMOUS);
     found.extend(revoked.map(|name| outdated(&name, "was deleted in Consul, but still works in Tidings")));
-    Ok(found)
+    Ok(Outcome::compared(format!("Consul has {}", originals.len()), found))
 }
 
 fn outdated(name: &str, problem: &str) -> String {

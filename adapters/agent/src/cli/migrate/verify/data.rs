@@ -1,102 +1,46 @@
-//! `migrate verify`: compares the two systems.
+//! Compares the catalogs, prepared queries and KV keys of the two systems.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
-use clap::Parser;
-use tokio::time::{Instant, sleep};
-
-use super::agents::{AgentFlags, Agents, Need};
-use super::api::{ApiError, System};
-use super::catalog::{CatalogNode, read_nodes, read_queries};
-use super::instance::{Check, Instance, worst};
-use super::key_state::{KeyState, RECORDS};
-use super::report::Report;
-use super::verify_tokens;
-use crate::access::{Level, Resource};
+use super::checklist::{Checklist, Outcome, Subject};
 use crate::catalog::SERF_HEALTH;
-use crate::cli::flags::Switch as _;
-use crate::cli::kv;
-use crate::cli::terminal::{Failure, Terminal, no_words};
-use crate::util::duration;
+use crate::cli::migrate::agents::Agents;
+use crate::cli::migrate::api::{ApiError, System};
+use crate::cli::migrate::catalog::{CatalogNode, SEVERAL_PORTS, read_nodes, read_queries};
+use crate::cli::migrate::instance::{Check, Instance, worst};
+use crate::cli::migrate::key_state::KeyState;
+use crate::cli::migrate::report::Report;
+use crate::cli::terminal::Terminal;
 
-const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// The delay after a round that compared tokens. They change only when an operator acts.
-const TOKEN_RETRY_DELAY: Duration = Duration::from_secs(15);
-
-#[derive(Debug, Parser)]
-#[command(
-    about = "Compares the nodes, instances, health, prepared queries, tokens and KV keys of Consul and Tidings,\n  \
-             and lists the instances that Tidings has only as copies. Keys that have changed only in Tidings\n  \
-             are not a problem. Exits with status 2 if there are problems.",
-    override_usage = "tidings migrate verify [options]"
-)]
-pub(crate) struct Flags {
-    /// Check that Consul can be stopped: copies, missing node checks and locks in Consul are problems too
-    #[arg(long = "final", switch = false)]
-    is_final: bool,
-    /// Compare tokens and their permissions
-    #[arg(long, switch = true)]
-    acls: bool,
-    /// Compare KV keys
-    #[arg(long, switch = true)]
-    keys: bool,
-    /// Compare only the KV keys with this prefix
-    #[arg(long, value_name = "PREFIX")]
-    prefix: Option<String>,
-    /// How long to keep comparing while there are problems
-    #[arg(long, value_name = "TIME", default_value = "0s", value_parser = duration::parse)]
-    wait: Duration,
-    #[command(flatten)]
-    agents: AgentFlags,
-    #[arg(hide = true)]
-    words: Vec<String>,
+/// The lowercase names on which the catalogs agree. Looking up the others would only repeat a known problem.
+#[derive(Default)]
+pub(super) struct Names {
+    pub(super) nodes: BTreeSet<String>,
+    pub(super) services: BTreeSet<String>,
 }
 
-pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
-    no_words(&flags.words)?;
-    let format = flags.agents.web.format()?;
-    if flags.prefix.is_some() && !flags.keys {
-        return Err(Failure::Usage(Some("-prefix cannot be combined with -keys=false.")));
-    }
-    let prefix = kv::key(flags.prefix.as_deref().unwrap_or_default());
-    let mut needs = Need::CATALOG.to_vec();
-    if flags.keys {
-        needs.extend([prefix, RECORDS].map(|prefix| Need::All(Level::Read, Resource::Key, prefix)));
-    }
-    let agents = Agents::connect(&flags.agents, &needs, terminal).await?;
-    let (started, mut shown) = (Instant::now(), 0);
-    loop {
-        let mut comparison = Comparison { is_final: flags.is_final, report: Report::default() };
-        let instances = comparison.nodes(&agents, terminal).await?;
-        let queries = comparison.queries(&agents).await?;
-        let keys = match flags.keys {
-            true => {
-                comparison.keys(&agents.tidings.store.wait(terminal, KeyState::read(&agents, prefix)).await?)
-            }
-            false => 0,
-        };
-        let mut report = comparison.report;
-        let is_last = started.elapsed() >= flags.wait;
-        let mut delay = RETRY_DELAY;
-        // Each token takes a request, so tokens are compared only in a round that could end the command.
-        if flags.acls && agents.setup.both_have_acls && (is_last || report.problems.is_empty()) {
-            report.problems.extend(verify_tokens::differences(&agents, terminal).await?);
-            delay = TOKEN_RETRY_DELAY;
-        }
-        let count = report.problems.len();
-        if count == 0 || is_last {
-            let outcome =
-                if count == 0 { "No problems found".to_owned() } else { format!("Problems found: {count}") };
-            report.summary =
-                format!("{outcome} (compared instances: {instances}, queries: {queries}, keys: {keys})");
-            return report.print("Problem", format, terminal);
-        }
-        if std::mem::replace(&mut shown, count) != count {
-            let _ = writeln!(terminal.stderr, "Waiting; problems left: {count}");
-        }
-        sleep(delay.min(flags.wait.saturating_sub(started.elapsed()))).await;
-    }
+pub(super) struct Catalog {
+    pub(super) instances: usize,
+    pub(super) queries: usize,
+    pub(super) names: Names,
+}
+
+pub(super) async fn compare_catalogs(
+    agents: &Agents,
+    list: &mut Checklist<'_>,
+    terminal: &mut Terminal<'_>,
+) -> Result<Catalog, ApiError> {
+    let mut comparison = Comparison { is_final: list.is_final, report: Report::default() };
+    let (instances, names) = comparison.nodes(agents, terminal).await?;
+    let queries = comparison.queries(agents).await?;
+    comparison.finish(Subject::Catalog, format!("instances: {instances}, prepared queries: {queries}"), list);
+    Ok(Catalog { instances, queries, names })
+}
+
+pub(super) fn compare_keys(state: &KeyState, list: &mut Checklist<'_>) {
+    let mut comparison = Comparison { is_final: list.is_final, report: Report::default() };
+    comparison.keys(state);
+    comparison.finish(Subject::Keys, format!("Consul has {}", state.consul.len()), list);
 }
 
 struct Comparison {
@@ -105,11 +49,20 @@ struct Comparison {
 }
 
 impl Comparison {
-    /// Returns the number of instances.
-    async fn nodes(&mut self, agents: &Agents, terminal: &mut Terminal<'_>) -> Result<usize, ApiError> {
+    fn finish(self, subject: Subject, scope: String, list: &mut Checklist<'_>) {
+        list.report.notes.extend(self.report.notes);
+        list.add(subject, Outcome::compared(scope, self.report.problems));
+    }
+
+    /// Returns the number of instances, and the names that have no problems.
+    async fn nodes(
+        &mut self,
+        agents: &Agents,
+        terminal: &mut Terminal<'_>,
+    ) -> Result<(usize, Names), ApiError> {
         let old = read_nodes(&agents.consul, |_, _| true, terminal).await?;
         let new = read_nodes(&agents.tidings, |_, _| true, terminal).await?;
-        let mut count = 0;
+        let (mut count, mut names, mut disputed) = (0, Names::default(), BTreeSet::new());
         for name in BTreeSet::from_iter(old.keys().chain(new.keys())) {
             let nodes = [old.get(name), new.get(name)];
             match nodes.map(|it| it.map(|it| &it.node.address)) {
@@ -123,16 +76,25 @@ impl Comparison {
             }
             if let [Some(old), Some(new)] = nodes {
                 self.node_checks(old, new);
+                names.nodes.insert(name.clone());
             }
             for id in
                 BTreeSet::from_iter(nodes.iter().flatten().flat_map(|it| it.registered.instances.keys()))
             {
                 let found = nodes.map(|node| Some((node?, node?.registered.instances.get(id)?)));
-                self.instance(&format!("{id:?} on node {name:?}"), found);
+                let (label, before) = (format!("{id:?} on node {name:?}"), self.report.problems.len());
+                if nodes[0].is_some_and(|node| node.with_several_ports.contains(id)) {
+                    self.report.problems.push(format!("{label}: {SEVERAL_PORTS}"));
+                }
+                self.instance(&label, found);
+                let set =
+                    if self.report.problems.len() == before { &mut names.services } else { &mut disputed };
+                set.extend(found.iter().flatten().map(|(_, instance)| instance.name.to_lowercase()));
                 count += 1;
             }
         }
-        Ok(count)
+        names.services.retain(|name| !disputed.contains(name));
+        Ok((count, names))
     }
 
     /// The mirror does not copy node checks, so those that were registered through the API would end with Consul.
@@ -143,7 +105,8 @@ impl Comparison {
             if check.id != SERF_HEALTH && !check.is_maintenance() && !known.contains(&check.id) {
                 let (id, node) = (&check.id, &old.node.name);
                 list.push(format!(
-                    "check {id:?} on node {node:?} exists only in Consul; register it in Tidings"
+                    "check {id:?} on node {node:?} exists only in Consul; register it in Tidings, or run `tidings \
+                     migrate services` on that node"
                 ));
             }
         }
@@ -157,7 +120,8 @@ impl Comparison {
                 None => problems.push(format!("{label} is missing from {system}")),
                 Some((_, it)) if it.is_copy() && system == System::Tidings => {
                     let list = if self.is_final { &mut *problems } else { &mut *notes };
-                    list.push(format!("{label} (service {:?}) exists in Tidings only as a copy", it.name));
+                    list.push(format!("{label} (service {:?}) exists in Tidings only as a copy; move its application, or run \
+                         `tidings migrate services` on that node", it.name));
                 }
                 Some((node, it))
                     if !it.is_copy() && node.registered.checks(&it.id).any(Check::is_mirrored_health) =>
@@ -202,8 +166,7 @@ impl Comparison {
         Ok(old.len())
     }
 
-    /// Returns the number of keys in Consul.
-    fn keys(&mut self, state: &KeyState) -> usize {
+    fn keys(&mut self, state: &KeyState) {
         let mut newer = 0;
         for difference in state.differences() {
             if difference.changed_in_tidings && !difference.changed_in_consul {
@@ -229,6 +192,5 @@ impl Comparison {
                 self.report.problems.push(format!("key {:?} is locked in Consul", entry.key));
             }
         }
-        state.consul.len()
     }
 }
