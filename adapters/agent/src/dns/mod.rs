@@ -22,7 +22,6 @@
 //! | `server` | sockets |
 //! | `multicast` | mDNS messages for discovery on the local network |
 //! | `srv` | looks up SRV records at the system's name servers, to find seeds |
-//! | `probe` | queries an agent for `migrate verify` |
 //! | `counts` | query counters |
 //! | `fuzz` | the fuzz target |
 
@@ -39,7 +38,6 @@ mod loops;
 mod maps;
 pub(crate) mod multicast;
 mod name;
-pub(crate) mod probe;
 mod question;
 mod reach;
 mod record;
@@ -53,6 +51,7 @@ mod truncate;
 mod zone;
 
 pub use self::counts::Counts;
+pub(crate) use self::recursor::probe;
 pub(crate) use self::server::{Bound, BoundAddr};
 pub use self::server::{Limits, NamesTooLong, Server, Setup, Sockets};
 /// Its former path.

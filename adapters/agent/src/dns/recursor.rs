@@ -1,5 +1,7 @@
 //! Queries upstream servers for names outside the zone (`adapters/agent/docs/dns.md#recursors`).
 
+pub(crate) mod probe;
+
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
@@ -187,7 +189,7 @@ impl Recursors {
 }
 
 /// Waits for the answer to a query, and ignores other datagrams.
-pub(super) async fn receive_answer(socket: &UdpSocket, query: &[u8]) -> io::Result<Vec<u8>> {
+async fn receive_answer(socket: &UdpSocket, query: &[u8]) -> io::Result<Vec<u8>> {
     let mut answer = vec![0; ANSWER_MAX];
     loop {
         let len = socket.recv(&mut answer).await?;
@@ -198,7 +200,7 @@ pub(super) async fn receive_answer(socket: &UdpSocket, query: &[u8]) -> io::Resu
     }
 }
 
-pub(super) async fn by_stream(addr: SocketAddr, query: &[u8]) -> Option<Vec<u8>> {
+async fn by_stream(addr: SocketAddr, query: &[u8]) -> Option<Vec<u8>> {
     let mut stream = TcpStream::connect(addr).await.ok()?;
     let mut framed = u16::try_from(query.len()).ok()?.to_be_bytes().to_vec();
     framed.extend_from_slice(query);
@@ -268,7 +270,7 @@ pub(super) fn answers(message: &[u8]) -> Option<Vec<Received>> {
 }
 
 /// An unpredictable number; `None`: the system has no random bytes.
-pub(super) fn random() -> Option<u16> {
+fn random() -> Option<u16> {
     let mut bytes = [0; 2];
     getrandom::fill(&mut bytes).ok()?;
     Some(u16::from_be_bytes(bytes))

@@ -13,6 +13,8 @@ use crate::util::quote::EscapedText;
 const HAS_PROBLEMS: u8 = 2;
 /// Maximum number of names in an error.
 const EXAMPLES_MAX: usize = 10;
+/// Maximum number of examples within one line.
+const INLINE_EXAMPLES_MAX: usize = 5;
 
 #[derive(Default, Serialize)]
 #[serde(rename_all = "PascalCase")]
@@ -45,6 +47,15 @@ pub(super) fn examples(items: &[impl Display]) -> String {
     let shown = items.iter().take(EXAMPLES_MAX).map(|item| format!("\n  {item}"));
     let rest = (items.len() > EXAMPLES_MAX).then(|| format!("\n  and {} more", items.len() - EXAMPLES_MAX));
     shown.chain(rest).collect()
+}
+
+/// The first few items, on one line.
+pub(super) fn some_of(items: &[impl Display]) -> String {
+    let shown = Vec::from_iter(items.iter().take(INLINE_EXAMPLES_MAX).map(ToString::to_string)).join(", ");
+    match items.len().saturating_sub(INLINE_EXAMPLES_MAX) {
+        0 => shown,
+        more => format!("{shown}, and {more} more"),
+    }
 }
 
 /// Prints a count on stderr once per second.

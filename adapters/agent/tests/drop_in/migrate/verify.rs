@@ -119,6 +119,14 @@ fn the_store_must_tolerate_as_many_failures_as_consul() {
         pair.respond("operator/autopilot/health", [response]);
         pair.expect("verify", 2, &["tolerate 1 failed host, but the Tidings store tolerates 0"]);
     }
+    let without_store = Agent::start(&["-store=false"]);
+    let verify = format!("verify -keys=false -http-addr={}", without_store.addr);
+    pair.expect(
+        &verify,
+        0,
+        &["Not checked: failure-tolerance (the Tidings cluster has no store)", "Not recorded"],
+    );
+    pair.expect(&format!("{verify} -final"), 2, &["cannot check failure-tolerance"]);
 }
 
 #[cfg(unix)]

@@ -111,14 +111,15 @@ pub(super) async fn failure_tolerance(agents: &Agents) -> Result<Outcome, ApiErr
         Ok(health) => health.failure_tolerance,
         // The store is not replicated by Tidings.
         Err(error) if error.status == Some(StatusCode::NOT_FOUND) => {
-            if old > 0
-                && agents.tidings.get::<StoreStatus>("control/store-status").await?.kind == StoreKind::Etcd
-            {
-                return Ok(Outcome::Incomplete(
-                    "the store is in etcd, whose members Tidings does not know".to_owned(),
-                ));
+            match agents.tidings.get::<StoreStatus>("control/store-status").await?.kind {
+                StoreKind::Etcd => {
+                    return Ok(Outcome::Incomplete("Tidings does not know etcd's members".to_owned()));
+                }
+                StoreKind::None => {
+                    return Ok(Outcome::Incomplete("the Tidings cluster has no store".to_owned()));
+                }
+                StoreKind::Memory | StoreKind::Single | StoreKind::Replicated => 0,
             }
-            0
         }
         Err(error) => return Err(error),
     };

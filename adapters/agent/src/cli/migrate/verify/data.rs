@@ -120,8 +120,10 @@ impl Comparison {
                 None => problems.push(format!("{label} is missing from {system}")),
                 Some((_, it)) if it.is_copy() && system == System::Tidings => {
                     let list = if self.is_final { &mut *problems } else { &mut *notes };
-                    list.push(format!("{label} (service {:?}) exists in Tidings only as a copy; move its application, or run \
-                         `tidings migrate services` on that node", it.name));
+                    list.push(format!(
+"{label} (service {:?}) exists in Tidings only as a copy; move its application, or run \
+                         `tidings migrate services` on that node",
+it.name));
                 }
                 Some((node, it))
                     if !it.is_copy() && node.registered.checks(&it.id).any(Check::is_mirrored_health) =>

@@ -5,8 +5,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use super::agent::Description;
 use super::checklist::Outcome;
 use super::data::Names;
-use super::some_of;
 use crate::cli::migrate::api::System;
+use crate::cli::migrate::report::some_of;
 use crate::dns::probe::{Probe, ProbeResult};
 
 /// Counts are compared only up to this number, because the agents may truncate a long response differently.

@@ -9,7 +9,6 @@ mod hosts;
 mod tokenless;
 mod tokens;
 
-use std::fmt::Display;
 use std::time::Duration;
 
 use clap::Parser;
@@ -34,8 +33,6 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The delay after a round that compared tokens. They change only when an operator acts.
 const TOKEN_RETRY_DELAY: Duration = Duration::from_secs(15);
 const ERROR_RETRY_DELAY: Duration = Duration::from_secs(2);
-/// Maximum number of examples in one problem.
-const EXAMPLES_MAX: usize = 5;
 
 #[derive(Debug, Parser)]
 #[command(
@@ -111,15 +108,6 @@ pub(crate) async fn run(mut flags: Flags, terminal: &mut Terminal<'_>) -> Result
             let _ = writeln!(terminal.stderr, "Waiting; problems left: {count}");
         }
         sleep(delay.min(verifier.time_left())).await;
-    }
-}
-
-/// The first few items, on one line.
-fn some_of(items: &[impl Display]) -> String {
-    let shown = Vec::from_iter(items.iter().take(EXAMPLES_MAX).map(ToString::to_string)).join(", ");
-    match items.len().saturating_sub(EXAMPLES_MAX) {
-        0 => shown,
-        more => format!("{shown}, and {more} more"),
     }
 }
 

@@ -10,13 +10,13 @@ use tidings_client::consul::Node;
 
 use super::checklist::Outcome;
 use super::data::Names;
-use super::some_of;
 use crate::access::{Level, Resource, Rights, Rule};
 use crate::cli::connection::web::Reply;
 use crate::cli::migrate::acls::ANONYMOUS_ID;
 use crate::cli::migrate::agents::{AgentFlags, Agents, Credentials, rules_of};
 use crate::cli::migrate::api::{Api, ApiError, System};
 use crate::cli::migrate::consul_acl::Token;
+use crate::cli::migrate::report::some_of;
 use crate::cli::terminal::{Failure, Terminal};
 
 /// Routes whose status shows whether ACLs are enforced, and whether endpoints are blocked. None changes anything.
@@ -105,7 +105,8 @@ impl Clients {
             let found = rules_of(api, &token, &agents.setup.datacenter).await?;
             let found =
                 found.map_err(|why| api.error(format!("cannot read the default token's rules: {why}")))?;
-            // Tidings reports names in lowercase, which are other names to Consul. `migrate acls` checks the spellings in use.
+            // Tidings reports names in lowercase, which are other names to Consul.
+            // `migrate acls` has checked the spellings that are in use.
             let known = Rights::new(rules.clone()).rules();
             rules.extend(found.into_iter().filter(|rule| {
                 let is_same = |it: &Rule| {

@@ -6,10 +6,10 @@ use std::time::Duration;
 use tokio::net::UdpSocket;
 use tokio::time::timeout;
 
-use super::encode::query;
-use super::name::Name;
-use super::record::{IN, Rcode, kind};
-use super::recursor::{by_stream, is_answer, is_final, random, receive_answer};
+use super::{by_stream, is_answer, is_final, random, receive_answer};
+use crate::dns::encode::query;
+use crate::dns::name::Name;
+use crate::dns::record::{IN, Rcode, kind};
 
 /// Long enough for an agent that asks its recursors about an instance's host name.
 const TIMEOUT: Duration = Duration::from_secs(8);
