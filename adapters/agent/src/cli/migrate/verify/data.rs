@@ -121,9 +121,10 @@ impl Comparison {
                 Some((_, it)) if it.is_copy() && system == System::Tidings => {
                     let list = if self.is_final { &mut *problems } else { &mut *notes };
                     list.push(format!(
-"{label} (service {:?}) exists in Tidings only as a copy; move its application, or run \
+                        "{label} (service {:?}) exists in Tidings only as a copy; move its application, or run \
                          `tidings migrate services` on that node",
-it.name));
+                        it.name
+                    ));
                 }
                 Some((node, it))
                     if !it.is_copy() && node.registered.checks(&it.id).any(Check::is_mirrored_health) =>
