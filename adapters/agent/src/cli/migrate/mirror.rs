@@ -34,8 +34,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const CONFIRM_DELAY: Duration = Duration::from_millis(50);
 /// How long a round may spend on changes, and on heartbeats, before it reads the agents again.
 const WRITE_BUDGET: Duration = Duration::from_millis(500);
-/// How long an instance that has replaced a copy keeps the copy's check. Nomad registers checks after their service, and
-/// they inherit their status from that check.
+/// How long an instance that has replaced a copy keeps the copy's check. Some programs register checks after their
+/// service, and those checks inherit their status from it.
 const HANDOVER_TIME: Duration = Duration::from_secs(1);
 /// How long the mirror tries to retire an original. Any later, the application may have gone back to it.
 const RETIREMENT_TIME: Duration = Duration::from_secs(10);

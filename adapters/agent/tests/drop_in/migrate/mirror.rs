@@ -193,6 +193,15 @@ fn a_reload_of_consul_changes_no_copy() {
     assert_eq!(index(), before);
 }
 
+#[test]
+fn an_instance_with_several_ports_is_neither_copied_nor_imported() {
+    let pair = Pair::start();
+    let ports = json!([{ "Name": "http", "Port": 80 }, { "Name": "admin", "Port": 81 }]);
+    pair.respond("agent/services", [json!({ "web": { "ID": "web", "Service": "web", "Ports": ports } })]);
+    pair.expect("mirror -dry-run", 0, &["Changes due: 0"]);
+    pair.expect("services .", 2, &["Tidings has no named ports"]);
+}
+
 /// Writes a check's definition as Consul's agent does.
 fn save_check(agent: &Agent, id: &str, definition: Value) {
     let dir = agent.dir.path().join("consul/checks");
