@@ -1,6 +1,6 @@
 """The applications on a test host. Each observation is a line of JSON: the time, the subject and the value.
 
-Usage: clients.py web | lookups | writer | catalogs | registration | call PORT METHOD PATH [BODY]
+Usage: clients.py web | heartbeats | lookups | writer | catalogs | registration | call PORT METHOD PATH [BODY]
 """
 
 import functools
@@ -68,8 +68,9 @@ def observe(subject: str, read: Callable[..., object], *arguments: object) -> No
 
 
 def lookups() -> None:
-    for name in ["web.service", "cache.service", "billing.service", "frontend.query"]:
-        observe(name, resolve, name)
+    for name in ["web", "cache", "worker", "mail", "billing", "checked", "unchecked"]:
+        observe(f"{name}.service", resolve, f"{name}.service")
+    observe("frontend.query", resolve, "frontend.query")
     # The host's HTTP lookups move together with its DNS. Like a restarted program, they keep no connection to the old port.
     port, other = (8501, 18501) if dns_port() == 8600 else (18501, 8501)
     connection(other).close()
@@ -100,18 +101,27 @@ def repeat(interval: float, action: Callable[[], object]) -> None:
         time.sleep(interval)
 
 
+def own_port() -> int:
+    return int(os.environ["CONSUL_HTTP_ADDR"].rsplit(":", 1)[1])
+
+
 def web() -> None:
-    """Registers itself, and does not deregister when it stops."""
-    port = int(os.environ["CONSUL_HTTP_ADDR"].rsplit(":", 1)[1])
-    check = {"TTL": "30s", "Status": "passing", "DeregisterCriticalServiceAfter": "1m"}
-    call(port, "PUT", "agent/service/register", json.dumps({"Name": "web", "Port": 80, "Check": check}))
-    print("registered", flush=True)
-    repeat(2, lambda: call(port, "PUT", "agent/check/pass/service:web"))
+    """Registers itself without an initial status, and does not deregister when it stops."""
+    checks = [{"TTL": "30s", "DeregisterCriticalServiceAfter": "1m"}, {"TCP": "127.0.0.1:6379", "Interval": "5s"}]
+    call(own_port(), "PUT", "agent/service/register", json.dumps({"Name": "web", "Port": 80, "Checks": checks}))
+    repeat(2, lambda: observe("heartbeat", call, own_port(), "PUT", "agent/check/pass/service:web:1"))
+
+
+def heartbeats() -> None:
+    """Feeds the TTL checks in Consul's files."""
+    for check in ["service:worker", "backup"]:
+        observe(check, call, own_port(), "PUT", f"agent/check/pass/{check}")
 
 
 if __name__ == "__main__":
     {
         "web": web,
+        "heartbeats": lambda: repeat(2, heartbeats),
         "lookups": lambda: repeat(0.2, lookups),
         "writer": lambda: repeat(0.2, lambda: observe("write", write_row)),
         "catalogs": lambda: repeat(0.05, catalogs),

@@ -1,24 +1,34 @@
-"""Follows docs/from-consul.md on five hosts, while clients look up services and write to a database.
+"""Follows docs/from-consul.md on five hosts, while clients look up services, watch them, and write to a database.
 
-Usage: guide.py TIDINGS CONSUL PATRONI_VIRTUALENV. `.ci/long migration` runs this.
+Usage: guide.py TIDINGS CONSUL NOMAD PATRONI_VIRTUALENV. `.ci/long migration` runs this.
 """
 
+import base64
 import itertools
+import json
 import os
 import re
-import shutil
 import sys
 import tempfile
 import time
 from pathlib import Path
 
 import datacenter
-from datacenter import POSTGRES, TOKENS, Host, shell, until
+import machine
+import unit
+from datacenter import POSTGRES, TOKENS, Host
+from machine import until
 
-HERE = Path(__file__).resolve().parent
-INTRODUCTION, *STEPS = re.split(r"^### ", (HERE.parents[1] / "docs/from-consul.md").read_text(), flags=re.M)
+AGENT = Path(__file__).resolve().parents[2]
+_, MIGRATION, ROLLBACK, _ = re.split(r"^## (?:Migrate|Roll)", (AGENT / "docs/from-consul.md").read_text(), flags=re.M)
+INTRODUCTION, *STEPS = re.split(r"^### ", MIGRATION, flags=re.M)
 BOTH = ["10.0.0.4", "10.0.0.5"]
-EXPECTED = {"web.service": BOTH, "cache.service": BOTH, "frontend.query": BOTH, "billing.service": ["10.0.0.99"]}
+JOB_SERVICES = ["checked.service", "unchecked.service"]
+EXPECTED = {
+    **dict.fromkeys(["web.service", "cache.service", "worker.service", "mail.service", "frontend.query"], BOTH),
+    **dict.fromkeys(JOB_SERVICES, BOTH[:1]),
+    "billing.service": ["10.0.0.99"],
+}
 # The longest time between two writes that is not a pause, in seconds.
 SLOW_WRITE = 5
 
@@ -34,23 +44,27 @@ class Migration:
         (leader,) = self.operator.call("GET", "health/service/db?tag=primary")
         self.replica, self.primary = sorted(self.clients, key=lambda host: host.name == leader["Node"]["Node"])
 
-    def follow(self, number: int) -> None:
-        """Runs the commands of a step on the hosts that its comments name."""
+    def step(self, number: int) -> None:
+        print(STEPS[number - 1].splitlines()[0])
+        self.follow(commands(STEPS[number - 1]))
+
+    def follow(self, script: str) -> None:
+        """Runs commands on the hosts that their comments name."""
         places = {
             "one server": [self.operator],
             "every server": self.servers,
             "every host": self.hosts,
             "every host, the servers last": self.clients + self.servers,
             "every web host": self.clients,
+            "every Nomad host": self.clients[:1],
             "every database host, the primary last": [self.replica, self.primary],
             "every database host, the primary first": [self.primary, self.replica],
         }
-        print(STEPS[number - 1].splitlines()[0])
-        unplaced, *parts = re.split(r"^# On (.*):\n", commands(STEPS[number - 1]), flags=re.M)
+        unplaced, *parts = re.split(r"^# On (.*):\n", script, flags=re.M)
         assert parts and not unplaced, unplaced
-        for place, script in zip(parts[::2], parts[1::2]):
+        for place, part in zip(parts[::2], parts[1::2]):
             for host in places[place]:
-                printed = host.run(commands(INTRODUCTION) + script)
+                printed = host.run(commands(INTRODUCTION) + part)
                 if place == "one server":
                     print("   ", printed.strip().rsplit("\n", 1)[-1])
 
@@ -81,6 +95,42 @@ class Migration:
             print(f"The switchover shows in {system} after {delay:.2f} s")
             assert delay <= 2
 
+    def stop_job(self) -> tuple[float, float]:
+        """Returns the period in which the job's services leave the catalogs."""
+        def has_moved() -> bool:
+            checks = self.clients[0].get_from_tidings("agent/checks")
+            return not any(it.startswith("tidings-mirror:_nomad") for it in checks)
+
+        def is_gone(host: Host, name: str) -> bool:
+            return [it for _, subject, it in host.observations("lookups") if subject == name][-1] == []
+
+        until("Nomad has registered with Tidings", has_moved)
+        # Lookups must keep finding the job until the first probes have run.
+        time.sleep(6)
+        started = time.monotonic()
+        self.clients[0].run("nomad job stop -detach batch")
+        until("the job is gone from Tidings", lambda: all(is_gone(host, name) for host in self.hosts for name in JOB_SERVICES))
+        until("the job is gone from Consul", lambda: not self.operator.call("GET", "health/service/unchecked"))
+        return started, time.monotonic()
+
+    def move_heartbeats(self) -> None:
+        """The checks in Consul's files must stay passing in Consul too, for longer than their TTL."""
+        for host in self.clients:
+            host.run("sed -i 's/:8501/:18501/' /etc/default/heartbeats; systemctl restart heartbeats")
+        end = time.monotonic() + 25
+        while time.monotonic() < end:
+            assert len(self.operator.call("GET", "health/service/worker?passing")) == 2
+
+    def move_keys(self, script: str) -> tuple[float, float]:
+        """Returns the period in which writes may pause."""
+        started = time.monotonic()
+        self.follow(script)
+        until("the replica follows", lambda: len(self.operator.call("GET", "health/service/db?passing")) == 2)
+        return started, self.wait_for_writes()
+
+    def gossip_keys(self) -> set[str]:
+        return {key for ring in self.operator.call("GET", "operator/keyring") for key in ring["Keys"]}
+
     def permissions(self) -> dict[str, list[bool]]:
         """What each token may do, according to the agent that has Consul's port."""
         questions = [{"Resource": resource, "Segment": name, "Access": access}
@@ -90,7 +140,7 @@ class Migration:
 
     def check_flags(self) -> None:
         """The flags for Consul work without the variables that the guide uses."""
-        command = ("env -i /run/tidings migrate acls -dry-run access.hcl -consul-addr=$CONSUL_HTTP_ADDR -consul-ca-file=$CONSUL_CACERT "
+        command = ("env -i /usr/bin/tidings migrate acls -dry-run access.hcl -consul-addr=$CONSUL_HTTP_ADDR -consul-ca-file=$CONSUL_CACERT "
                    "-consul-client-cert=$CONSUL_CLIENT_CERT -consul-client-key=$CONSUL_CLIENT_KEY "
                    "-consul-token-file=<(echo $CONSUL_HTTP_TOKEN) -consul-tls-server-name=")
         self.operator.run(command + "server.dc1.consul")
@@ -99,6 +149,7 @@ class Migration:
     def check_ports(self) -> None:
         for host in self.hosts:
             until("Tidings has Consul's port", lambda: "TidingsVersion" in host.call("GET", "agent/self")["Config"])
+            host.run("tidings members -http-addr=http://127.0.0.1:8500")
             host.run("sed -i 's/#18600/#8600/' /etc/dnsmasq.d/consul")
             try:
                 host.call("GET", "agent/self", assign="CONSUL_CLIENT_CERT=")
@@ -107,22 +158,44 @@ class Migration:
             else:
                 raise AssertionError(f"{host.name} accepts clients without a certificate")
 
-    def check_lookups(self) -> None:
+    def check_watches(self) -> None:
+        """Changes what the watches see, so that the last run of each handler is by Tidings."""
+        def greetings(host: Host) -> list[object]:
+            return [it and json.loads(base64.b64decode(it[0]["Value"])) for it in map(json.loads, host.log("key-watch"))]
+
+        self.operator.call("PUT", "kv/config/greeting", "goodbye")
+        self.clients[0].call("PUT", "agent/check/register", {"Name": "final-check", "TTL": "1h", "Status": "passing"})
+        runs = 0
+        for host in self.hosts:
+            until("the handlers have run", lambda: greetings(host)[-1] == "goodbye" and "final-check" in host.log("web-watch")[-1])
+            lists = [sorted(it["Node"]["Address"] for it in json.loads(line)) for line in host.log("web-watch")]
+            assert all(it == BOTH for it in lists) and set(greetings(host)[:-1]) == {"hello"}, (host.name, lists, greetings(host))
+            host.run("cmp /var/spool/key-watch.json /var/log/key-watch.log")
+            runs += len(lists) + len(greetings(host))
+        print(f"All {runs} runs of watch handlers got the right list, wrote outside the data directory, and called sudo")
+
+    def check_lookups(self, job_stop: tuple[float, float]) -> None:
+        def allowed(at: float, subject: str) -> list[list[str]]:
+            if subject not in JOB_SERVICES or at < job_stop[0]:
+                return [EXPECTED[subject]]
+            return [EXPECTED[subject], []] if at < job_stop[1] else [[]]
+
         assert all(time.monotonic() - host.observations("lookups")[-1][0] < 5 for host in self.hosts)
         seen = [(host.name, *it) for host in self.hosts for it in host.observations("lookups")]
-        wrong = [it for it in seen if it[3] != EXPECTED[it[2]]]
+        wrong = [it for it in seen if it[3] not in allowed(it[1], it[2])]
         print(f"Wrong, empty or failed lookups: {len(wrong)} of {len(seen)}")
         assert not wrong, wrong[:20]
 
-    def check_writes(self, switchover: tuple[float, float], move: tuple[float, float]) -> None:
+    def check_writes(self, switchover: tuple[float, float], moves: list[tuple[float, float]]) -> None:
         self.writer.run("systemctl stop writer")
         attempts = self.writer.observations("writer")
         written = [(n, at) for n, (at, _, it) in enumerate(attempts) if it == "written"]
         pauses = [(start, end) for (m, start), (n, end) in itertools.pairwise(written) if n > m + 1 or end - start > SLOW_WRITE]
         others = [(start, end) for start, end in pauses if not switchover[0] < end < switchover[1]]
         print(f"Patroni's switchover pauses writes for {sum(end - start for start, end in set(pauses) - set(others)):.1f} s")
-        print("Pauses for the migration:", ", ".join(f"{end - start:.1f} s" for start, end in others))
-        assert len(others) == 1 and move[0] < others[0][1] < move[1], (others, move)
+        print("Pauses for moving the keys, back, and again:", ", ".join(f"{end - start:.1f} s" for start, end in others))
+        assert len(others) == len(moves), (others, moves)
+        assert all(start < end < limit for (_, end), (start, limit) in zip(others, moves)), (others, moves)
         misdirected = [it for it in attempts if "ReadOnly" in it[2]]
         address = self.operator.call("GET", "health/service/db?passing&tag=primary")[0]["Service"]["Address"]
         rows = int(self.writer.run(f"{POSTGRES}/psql -h {address} -U postgres -Atc 'SELECT count(*) FROM rows'"))
@@ -133,53 +206,51 @@ class Migration:
 def main(python: Path) -> None:
     assert len(STEPS) == 8
     migration = Migration(datacenter.start(python))
-    permissions = migration.permissions()
+    permissions, gossip_keys = migration.permissions(), migration.gossip_keys()
     for host in migration.hosts:
         host.start_client("lookups")
     migration.writer.start_client("writer")
     migration.wait_for_writes()
-    for number in range(1, 6):
-        migration.follow(number)
+    for number in range(1, 4):
+        migration.step(number)
+    for host in migration.hosts:
+        until("the mirror runs", lambda: "Mirroring services between Consul and Tidings" in host.log("tidings-mirror"))
+    migration.step(4)
+    migration.step(5)
     migration.check_flags()
 
     started = migration.wait_for_writes()
     migration.switch_over()
     switchover = (started, time.monotonic())
     printed = migration.operator.run(commands(INTRODUCTION) + "tidings migrate keys service/db/ 2>&1 || tidings migrate verify -final || true")
-    assert "are locked in Consul" in printed and len(re.findall("Problem: .* only as a copy", printed)) == 4, printed
+    assert "are locked in Consul" in printed and len(re.findall("Problem: .* only as a copy", printed)) == 8, printed
     migration.primary.run("systemctl restart tidings-mirror")
-    migration.follow(6)
+    migration.step(6)
+    job_stop = migration.stop_job()
+    migration.move_heartbeats()
 
-    started = time.monotonic()
-    migration.follow(7)
-    move = (started, migration.wait_for_writes())
-    migration.follow(8)
+    print("7. Move the database's keys, roll back, and follow the whole step")
+    database_keys = commands("".join(STEPS[6].partition("\n```\n")[:2]))
+    again = commands(STEPS[6]).replace("-wait=2m", "-force -delete -wait=2m")
+    moves = [migration.move_keys(script) for script in [database_keys, commands(ROLLBACK), again]]
+    migration.step(8)
     migration.check_ports()
-    assert migration.permissions() == permissions
-    print(f"All {sum(map(len, permissions.values()))} ACL decisions are Consul's, and HTTPS still requires a certificate")
+    assert (migration.permissions(), migration.gossip_keys()) == (permissions, gossip_keys)
+    print(f"All {sum(map(len, permissions.values()))} ACL decisions and the gossip key are Consul's, and HTTPS requires a certificate")
+    assert all(host.call("GET", "agent/checks")["uplink"]["Status"] == "passing" for host in migration.clients)
     migration.wait_for_writes()
-    migration.check_lookups()
-    migration.check_writes(switchover, move)
-
-
-def become_init() -> None:
-    """Returns in a child, while process 1 reaps orphans. Patroni waits until PostgreSQL's process is gone."""
-    if child := os.fork():
-        while (ended := os.wait())[0] != child:
-            pass
-        sys.exit(os.waitstatus_to_exitcode(ended[1]))
+    migration.check_watches()
+    migration.check_lookups(job_stop)
+    migration.check_writes(switchover, moves)
+    unit.check(migration.replica)
 
 
 if __name__ == "__main__":
     assert os.getpid() == 1, "run this with `.ci/long migration`"
-    become_init()
-    tidings, consul, virtualenv = (Path(word).absolute() for word in sys.argv[1:])
-    # The services' users may not be able to reach the build directory.
-    shell("mount -t tmpfs none /run; mount -t tmpfs none /dev/shm")
-    for name, program in {"tidings": tidings, "consul": consul, "systemctl": HERE / "systemctl.py"}.items():
-        shutil.copy(program, f"/run/{name}")
+    tidings, consul, nomad, virtualenv = (Path(word).absolute() for word in sys.argv[1:])
     os.environ.clear()
-    os.environ.update(PATH="/run:/usr/sbin:/usr/bin:/sbin:/bin", CHECKPOINT_DISABLE="1")
-    os.chdir(tempfile.mkdtemp(prefix="tidings-migration-"))
+    os.environ.update(PATH="/usr/sbin:/usr/bin:/sbin:/bin", CHECKPOINT_DISABLE="1")
+    machine.install({"tidings": tidings, "consul": consul, "nomad": nomad}, AGENT / "packaging/tidings.service")
+    os.chdir(tempfile.mkdtemp(prefix="tidings-migration-", dir="/tmp"))
     print(f"The logs are in {os.getcwd()}", flush=True)
     main(virtualenv / "bin/python")
