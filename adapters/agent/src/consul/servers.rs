@@ -29,10 +29,10 @@ pub(super) async fn publish_port(control: Control, port: Option<u16>) {
     }
 }
 
-/// `None` if the member is unknown or has left.
+/// `None` if the member is unknown.
 pub(super) fn address(api: &ConsulApi, name: &str) -> Option<SocketAddr> {
     let node = api.control.node();
-    let ip = node.view().get(name).filter(|it| it.status() != Status::Left)?.addr().ip();
+    let ip = node.view().get(name)?.addr().ip();
     let port = node.property(name, PORT_PROPERTY).and_then(|port| port.parse().ok());
     Some(SocketAddr::new(ip, port.unwrap_or(DEFAULT_PORT)))
 }
@@ -41,9 +41,10 @@ pub(super) fn leader(api: &ConsulApi) -> Option<SocketAddr> {
     address(api, &api.store.peers().leader?)
 }
 
-/// Sorted.
+/// Sorted. A voter that has left is no peer, even while its place is vacant.
 pub(super) fn peers(api: &ConsulApi) -> Vec<SocketAddr> {
-    let addresses: BTreeSet<_> =
-        api.store.peers().peers.iter().filter_map(|name| address(api, name)).collect();
+    let (view, names) = (api.control.node().view(), api.store.peers().peers);
+    let remains = |name: &&String| view.get(name).is_some_and(|it| it.status() != Status::Left);
+    let addresses: BTreeSet<_> = names.iter().filter(remains).filter_map(|name| address(api, name)).collect();
     addresses.into_iter().collect()
 }

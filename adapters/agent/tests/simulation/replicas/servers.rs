@@ -144,6 +144,9 @@ fn leaves_shrink_a_store_to_three_voters_and_no_further() {
     world.leave(2);
     world.run(secs(70));
     assert_eq!(autopilot(&mut world, client), (false, 0, 3));
+    assert_eq!(world.get(client, "/v1/status/peers").json().as_array().unwrap().len(), 2);
+    let voters = world.get(client, "/v1/operator/raft/configuration").json();
+    assert_eq!(voters["Servers"][0]["Address"], world.address(2).replace("7946", "8300"));
     assert_eq!(world.put(3, "/v1/agent/leave", "").status, 500);
     world.start_all();
     await_voters(&mut world, 5);
