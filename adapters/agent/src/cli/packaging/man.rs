@@ -13,7 +13,7 @@ const GRAMMAR: &str = "Flags can be written with one or two dashes. Pass a value
                        parsing stops at \\fB\\-\\-\\fR. Some commands also stop parsing flags at the first \
                        positional argument, so put flags first.";
 
-pub(super) const ENVIRONMENT: [(&str, &str); 12] = [
+pub(super) const ENVIRONMENT: [(&str, &str); 14] = [
     ("TIDINGS_RPC_ADDR, SERF_RPC_ADDR", "RPC address of the agent. Overridden by -rpc-addr."),
     ("TIDINGS_RPC_AUTH, SERF_RPC_AUTH", "RPC auth key of the agent. Overridden by -rpc-auth."),
     (
