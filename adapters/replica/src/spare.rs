@@ -107,7 +107,15 @@ fn check<'a>(advert: &Advert, spares: &[&'a Peer], cluster: &Cluster) -> Result<
             "no running server has bootstrap or bootstrap_expect, so none creates a store".to_owned(),
         );
     };
+    // Up to version 0.4.0, every server without `bootstrap_expect` opposes a new store.
+    let is_old = |it: &Advert| advert.bootstrap_expect.is_some() && it.protocol == 0;
     if solo.is_none() {
+        let opposed = names(spares, |it| !it.bootstrap && is_old(it));
+        if !opposed.is_empty() {
+            return wait(format!(
+                "a new store is not allowed by {opposed}. Upgrade Tidings there, or set bootstrap_expect"
+            ));
+        }
         check_agreement(founder, spares)?;
     } else if cluster.is_joining {
         let advice = "Start another agent. If this server is meant to be alone, remove its join addresses";
@@ -115,20 +123,12 @@ fn check<'a>(advert: &Advert, spares: &[&'a Peer], cluster: &Cluster) -> Result<
             "this server creates no store before it has joined, because the cluster may have one. {advice}"
         ));
     }
-    // Up to version 0.4.0, every server without `bootstrap_expect` opposes a new store.
-    let is_old = |it: &Advert| founder.advert.bootstrap_expect.is_some() && it.protocol == 0;
     let opposed = names(spares, |it| !it.bootstrap && !is_old(it));
     if !opposed.is_empty() {
         let setting = if advert.is_elastic { "its overlay" } else { "store_bootstrap = false" };
         return wait(format!(
             "a new store is not allowed by {opposed}, because of {setting} or a set-aside directory with the files of \
              an earlier store"
-        ));
-    }
-    let opposed = names(spares, |it| !it.bootstrap);
-    if !opposed.is_empty() && solo.is_none() {
-        return wait(format!(
-            "a new store is not allowed by {opposed}. Upgrade Tidings there, or set bootstrap_expect"
         ));
     }
     let (needed, count) = (expected(&founder.advert), spares.len());
