@@ -23,8 +23,8 @@ CLONE_NEWNET = 0x40000000
 HTTP_PORTS, HTTPS_PORT, DNS_PORTS = (8500, 8510), 8501, (8600, 8610)
 # Where a client connects to, and where from.
 ROUTES = [("127.0.0.1", "127.0.0.1"), (HOST, OTHER_HOST), ("::1", "::1"), ("172.17.0.1", OTHER_HOST)]
-# With these, the test can always write, wherever the agent listens and whichever networks may write.
-SETUP_ROUTES = [*ROUTES, (HOST, "127.0.0.1"), ("127.0.0.1", OTHER_HOST)]
+# With one more, the test can always write, wherever the agent listens and whichever networks may write.
+SETUP_ROUTES = [*ROUTES, (HOST, "127.0.0.1")]
 TOKENS = {"none": "", "narrow": NARROW, "management 1": MANAGEMENT[0], "management 2": MANAGEMENT[1]}
 SCRIPT = json.dumps({"Name": "script", "Args": ["/bin/true"], "Interval": "1h", "Status": "passing"})
 # A request is allowed if its response is 200 and has the text. Tidings' own routes are compared with the route of

@@ -55,7 +55,7 @@ EXPOSURE: dict[str, list[Any]] = {
     "ports.http": [8500, 8510],
     "ports.dns": [8600, 8610, -1],
     "enable_script_checks": [True, False],
-    "http_config.allow_write_http_from": [["127.0.0.0/8", "::1/128"], [f"{OTHER_HOST}/32", "::1/128"]],
+    "http_config.allow_write_http_from": [["127.0.0.0/8", "::1/128"], ["127.0.0.1/32", f"{OTHER_HOST}/32", "::1/128"]],
     "http_config.block_endpoints": [["/v1/catalog", "/v1/health"], ["/v1/kv"], ["/v1/agent/metrics"], ["/v1/agent/m"]],
 }
 TLS: dict[str, list[Any]] = {

@@ -116,6 +116,9 @@ def fill_catalog(agent: Agent) -> None:
 
 def run_consul(program: str, case: Case, directory: Path) -> dict[str, Any] | None:
     """Returns `None` if Consul does not start."""
+    # A server lists its gossip keys only if it has some for the WAN too.
+    for keyring in directory.glob("*/serf/local.keyring"):
+        keyring.with_name("remote.keyring").write_text(keyring.read_text())
     command = consul_command(program, case, directory)
     with running(command, {}, directory, "Consul agent running!") as agent:
         if not agent.is_running:
@@ -192,7 +195,7 @@ class Comparison:
         (self.directory / "overlay.hcl").write_text(self.case.overlay)
         translation = self.run(program, "migrate", "config")
         if '"access"' in translation.stdout or "migrate acls" in translation.stderr:
-            (self.directory / "overlay.hcl").write_text(self.case.overlay + access_block(tokens))
+            (self.directory / "overlay.hcl").write_text(self.case.overlay + access_block(tokens or {MANAGEMENT[0]: None}))
             translation = self.run(program, "migrate", "config")
         return translation
 
@@ -278,7 +281,9 @@ class Comparison:
         with self.start(self.options.released) as agent:
             if not agent.is_running:
                 return "upgrade: the release refuses"
-            before = self.observe(agent, domain)
+            # The release reads an octal port as decimal, and then listens where no client looks for it.
+            is_reachable = any(it.endswith((" 8500", " 8510")) for it in listeners())
+            before = self.observe(agent, domain) if is_reachable else Behavior(sorted(listeners()), [], {}, [])
             has_key = agent.call("PUT", "/v1/kv/kept", "v")
         with self.start(self.options.tidings) as agent:
             if not agent.is_running:
@@ -291,7 +296,9 @@ class Comparison:
             if has_key and agent.call("PUT", "/v1/kv/new", "v") and not agent.call("GET", "/v1/kv/kept"):
                 self.problems.append("the upgrade lost a key")
             after = self.observe(agent, domain)
-        self.expect_none("the upgrade allows", set(after.allowed) - set(before.allowed))
+        gained = set(after.allowed) - set(before.allowed)
+        # If the release overlooked the gossip key, there was none to list.
+        self.expect_none("the upgrade allows", {it for it in gained if before.gossip_keys or "gossip keys" not in it})
         wildcards = [it.split()[1] for it in before.listeners if it.split()[0] in ("0.0.0.0", "::")]
         opened = {it for it in set(after.listeners) - set(before.listeners) if ":" in it or it.split()[1] not in wildcards}
         self.expect_none("the upgrade listens on", opened)

@@ -7,6 +7,7 @@ mod huge_pages;
 mod listeners;
 mod log_file;
 mod migrate;
+mod recorded;
 mod reload;
 mod saved_state;
 mod servers;
