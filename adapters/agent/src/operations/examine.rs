@@ -54,7 +54,13 @@ pub(crate) async fn run(operator: Operator, _request: Request) -> Result<DoctorR
             answer.findings.splice(..0, store.into_iter().chain(join::finding(control)));
             answer.findings.extend(of_configuration(&operator).chain(border));
             let own_name = &control.node().config().name;
-            operator.consul.add_to(&mut answer, own_name).await;
+            answer.suggestions.extend(operator.consul.suggestions(own_name));
+            match operator.consul.retired_key(own_name).await {
+                Ok(finding) => answer.findings.extend(finding),
+                Err(error) => {
+                    answer.unchecked.push(format!("whether Consul has retired a gossip key: {error}"))
+                }
+            }
             if answer.members > 1 {
                 let text =
                     format!("certificates, handlers, recursors and reloads on members other than {own_name}");

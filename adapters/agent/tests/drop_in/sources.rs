@@ -23,6 +23,42 @@ fn a_link_into_a_missing_volume_stops_the_start_in_both_formats() {
 }
 
 #[test]
+fn the_images_directory_is_not_ignored_under_consuls_name() {
+    let site = Site::new();
+    site.link("missing", "volume");
+    site.write("broken/acl.hcl", "acl {");
+    site.write("valid/acl.hcl", "acl { enabled = true }");
+    site.write("valid/server.json", "{}");
+    for (dir, flags, expected) in [
+        ("missing", "-data-dir=d", "no such file"),
+        ("missing", "-dev", "no such file"),
+        ("broken", "-data-dir=d", "missing '}'"),
+        ("valid", "-dev -config-file=valid/server.json", "migrate acls"),
+    ] {
+        let error =
+            site.run(&format!("CONSUL_CONFIG_DIR={dir} consul agent -check-config {flags}")).unwrap_err();
+        assert!(error.contains(expected), "{dir} {flags}: {error}");
+    }
+}
+
+#[test]
+fn no_protection_is_lost_in_unusual_sources() {
+    let site = Site::new();
+    site.write("conf/._key.hcl", &format!(r#"encrypt = "{KEY}""#));
+    site.write("conf/._other.hcl", "\0\u{5}\u{16}\u{7}");
+    site.write("overlay/1.hcl", "http_require_client_cert = true");
+    site.write("overlay/2.hcl", "http_require_client_cert = false");
+    let translation = site.translation("", "-data-dir=d -config-dir=conf -consul-overlay=overlay").unwrap();
+    assert_eq!(translation["encrypt_key"], KEY);
+    assert_eq!(translation["http_require_client_cert"], true);
+
+    let writers = r#"http_config { allow_write_http_from = ["127.0.0.0/8"] }"#;
+    let socket = format!(r#"{writers} addresses {{ http = "unix:///s" }}"#);
+    assert!(site.translate(&socket, "").unwrap_err().contains("rejects all writes on a Unix socket"));
+    assert!(site.translate(&socket, writers).is_ok());
+}
+
+#[test]
 fn the_size_limit_applies_to_a_pipe() {
     let error =
         Site::new().run("consul agent -consul=false -check-config -config-file=/dev/zero").unwrap_err();

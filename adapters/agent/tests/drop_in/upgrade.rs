@@ -49,6 +49,41 @@ fn consuls_order_applies_only_where_it_restricts() {
 }
 
 #[test]
+fn a_file_that_0_4_0_overlooked_grants_nothing() {
+    let site = upgraded_site();
+    site.write(
+        "image/server.json",
+        r#"{"server": true, "bind_addr": "127.0.0.1", "unix_sockets": {"mode": "0600"}}"#,
+    );
+    site.write("overlay.hcl", &format!(r#"access {{}} store_key = "{KEY}" wan_encrypt = ["{KEY}"]"#));
+    let translate = || {
+        let flags = "-data-dir=old -config-file=image/server.json -consul-overlay=overlay.hcl";
+        site.translation("CONSUL_CONFIG_DIR=image", flags).unwrap()
+    };
+    let before = translate();
+    for text in [
+        r#"acl { enabled = true tokens { default = "wide" } }"#,
+        r#"serf_wan = "0.0.0.0""#,
+        "disable_keyring_file = true",
+        r#"ui = true recursors = ["10.0.0.1"] retry_join = ["10.0.0.1"]"#,
+        r#"http_config { response_headers { Access-Control-Allow-Origin = "*" } }"#,
+        r#"watches { type = "nodes" args = ["true"] }"#,
+        r#"enable_script_checks = true check { name = "c" args = ["true"] interval = "1s" }"#,
+    ] {
+        site.write("image/more.hcl", text);
+        assert_eq!(translate(), before, "{text}");
+    }
+    let mode = |flag: &str, local: &str| {
+        site.write("modes/z.hcl", &format!(r#"unix_sockets {{ mode = "{flag}" }}"#));
+        let variables = format!(
+            r#"CONSUL_CONFIG_DIR=modes CONSUL_LOCAL_CONFIG='{{"unix_sockets": {{"mode": "{local}"}}}}'"#
+        );
+        site.translation(&variables, "-data-dir=old").unwrap()["rpc_socket_mode"].clone()
+    };
+    assert_eq!([mode("0666", "0600"), mode("0600", "0666")], ["0600", "0600"]);
+}
+
+#[test]
 fn an_upgrade_stops_if_neither_value_is_safe() {
     let site = upgraded_site();
     site.write("overlay.hcl", "access {}");

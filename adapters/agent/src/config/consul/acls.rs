@@ -1,15 +1,16 @@
 //! Translates the ACL settings, and the tokens that Consul has saved.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde_json::json;
 
-use super::state::{self, SavedTokens};
+use super::state;
 use super::translator::Translator;
 use super::values::items;
 use super::versions::{self, Acls, DEFAULT_POLICY, DEFAULT_TOKEN, MANAGEMENT_TOKEN};
 use crate::access::{GLOBAL_MANAGEMENT, Proof, SECRET_MAX};
 use crate::config::input::file;
+use crate::config::settings::sections::SavedTokens;
 
 const PERSISTENCE: &str = "acl.enable_token_persistence";
 
@@ -32,7 +33,9 @@ impl Translator<'_> {
         }
         let saved = self.saved_tokens();
         if !self.overlay.has("default_token") {
-            self.default_token(&saved, [&old, &current], before.as_ref());
+            // The overlay's ACLs were enforced even if Consul's seemed to be off, but then without a default token.
+            let of_overlay = (self.released.is_some() && self.overlay.has("access")).then(Acls::default);
+            self.default_token(&saved, [&old, &current], before.as_ref().or(of_overlay.as_ref()));
         }
         let policies = [&old, &current].map(|it| it.default_policy.as_deref());
         if policies.iter().any(|it| !matches!(it, None | Some("allow" | "deny"))) {
@@ -69,7 +72,16 @@ impl Translator<'_> {
         let has_token = self.consul.0.iter().any(|(key, value)| {
             key.starts_with("acl") && key.contains("token") && value.as_str().is_some_and(|it| !it.is_empty())
         });
-        acls.is_enabled.unwrap_or(!self.is_server() && (has_token || self.consul.is_on(PERSISTENCE)))
+        let has_saved_token = || {
+            self.consul.is_on(PERSISTENCE) && self.token_files().any(|path| state::exists(&path) != Ok(false))
+        };
+        acls.is_enabled.unwrap_or_else(|| !self.is_server() && (has_token || has_saved_token()))
+    }
+
+    /// Consul's file, and then our copy of it.
+    fn token_files(&self) -> impl Iterator<Item = PathBuf> + use<> {
+        let theirs = self.directories.consul.as_ref().map(|dir| dir.join("acl-tokens.json"));
+        theirs.into_iter().chain(self.directories.own.as_ref().map(|dir| dir.join(state::TOKENS)))
     }
 
     /// What `consul acl set-agent-token` has saved.
@@ -78,9 +90,7 @@ impl Translator<'_> {
             self.mark_unused(&[PERSISTENCE]);
             return SavedTokens::default();
         }
-        let theirs = self.directories.consul.as_ref().map(|dir| dir.join("acl-tokens.json"));
-        let copy = self.directories.own.as_ref().map(|dir| dir.join(state::TOKENS));
-        match theirs.into_iter().chain(copy).find_map(|path| read_tokens(&path).transpose()).transpose() {
+        match self.token_files().find_map(|path| read_tokens(&path).transpose()).transpose() {
             Ok(saved) => self.mode.saved_tokens = saved,
             Err(error) => {
                 let advice = "Run the agent as Consul's user, or set 'default_token' in the overlay";

@@ -31,7 +31,7 @@ impl Translator<'_> {
             self.ours.set("advertise", advertise);
         }
         self.lan_seeds(Some(port).filter(|_| !overlay.is_empty()));
-        self.gateway(&host(self.consul, "serf_wan"));
+        self.gateway(|values| host(values, "serf_wan"));
     }
 
     /// Expands a template for one address, if our own format would select another.
@@ -75,12 +75,18 @@ impl Translator<'_> {
     }
 
     /// Every Consul server is in the WAN pool. Here that takes a separate key, which only the overlay can supply.
-    fn gateway(&mut self, host: &str) {
+    fn gateway(&mut self, host: impl Fn(&Values) -> String) {
         let seeds = [self.consul.texts("start_join_wan"), self.consul.texts("retry_join_wan")].concat();
         let port = self.port("ports.serf_wan", 8302).filter(|_| self.is_server());
         if self.overlay.has("wan_encrypt") {
             let overlay = take(&mut self.overlay.settings.wan.bind);
-            self.listen("wan_bind", addresses("wan_bind", &[self.as_in_consul(host)], port, &overlay), None);
+            let before = self.released.map(|values| {
+                let port =
+                    as_port(values.number("ports.serf_wan").unwrap_or(8302)).filter(|_| self.is_server());
+                addresses("wan_bind", &[host(values)], port, &overlay)
+            });
+            let hosts = [self.as_in_consul(&host(self.consul))];
+            self.listen("wan_bind", addresses("wan_bind", &hosts, port, &overlay), before);
             self.seeds("wan_join", &seeds, port.filter(|_| !overlay.is_empty()));
             self.require_usable_seed("wan_join");
         } else if port.is_some() && !seeds.is_empty() {

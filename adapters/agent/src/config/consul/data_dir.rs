@@ -65,10 +65,15 @@ impl Translator<'_> {
         self.ours.set("snapshot_path", dir.join("snapshot").to_string_lossy());
         let is_elsewhere = |it: &&PathBuf| it.canonicalize().ok() != dir.canonicalize().ok();
         if let Some(meant) = consul.as_ref().filter(|it| !self.overlay.has("data_dir") && is_elsewhere(it)) {
-            let (dir, meant) = (dir.display(), meant.display());
+            let (is_taken, dir, meant) = (has_consul_data(meant), dir.display(), meant.display());
             let seen =
                 format!("The agent's data is in {dir}, but Consul would use {meant}, which may be a volume.");
-            let advice = format!("Stop the agent, and move everything in {dir} to {meant}.");
+            let advice = match is_taken {
+                false => format!("Stop the agent, and move everything in {dir} to {meant}."),
+                true => format!(
+                    "Stop the agent, move {dir} into {meant}, and set `data_dir` in the overlay to its new path."
+                ),
+            };
             self.warnings.push(format!("{seen} {advice}"));
             self.suggest(seen, advice);
         }

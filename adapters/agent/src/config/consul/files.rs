@@ -24,6 +24,8 @@ pub(super) struct File {
     pub(super) is_replaced: bool,
     /// Version 0.4.0 read it.
     pub(super) was_read: bool,
+    /// A flag names the file or its directory, and not only the image.
+    pub(super) is_named: bool,
 }
 
 #[derive(Default)]
@@ -32,6 +34,7 @@ pub(super) struct Files {
     /// Skipped files that a user may expect to be read.
     pub(super) unread: Vec<PathBuf>,
     pub(super) problems: Vec<ConfigError>,
+    pub(super) is_image_unreadable: bool,
 }
 
 impl Arguments {
@@ -43,6 +46,12 @@ impl Arguments {
         let mut files = Files::default();
         if let Some(dir) = &self.image.config_dir {
             self.add_dir(dir, !self.paths.iter().any(|path| path.starts_with(dir)), &mut files);
+            files.is_image_unreadable = !files.problems.is_empty();
+            for entry in &mut files.entries {
+                if let Entry::File(file) = entry {
+                    file.is_named = false;
+                }
+            }
         }
         if self.image.local_config.is_some() {
             let is_earlier = |entry: &Entry| matches!(entry, Entry::File(file) if file.path.file_name() < Some(LOCAL_CONFIG.as_ref()));
@@ -72,7 +81,8 @@ impl Arguments {
             let target = fs::canonicalize(&path).or_else(|_| fs::read_link(&path));
             let format = self.format_of(target.as_ref().unwrap_or(&path));
             if format.is_some() || has_name {
-                files.entries.push(self.entry(path, format, was_read && (has_name || self.format.is_some())));
+                let was_read = was_read && (has_name || self.format.is_some() && !sources::is_hidden(&path));
+                files.entries.push(self.entry(path, format, was_read));
             } else if !sources::is_hidden(&path)
                 // Certificates and `consul.env` usually share the directory.
                 && !["pem", "crt", "key", "env"].iter().any(|end| file::has_extension(&path, end))
@@ -86,7 +96,7 @@ impl Arguments {
     fn entry(&self, path: PathBuf, format: Option<Format>, was_read: bool) -> Entry {
         let is_replaced = self.image.local_config.is_some()
             && self.image.config_dir.as_ref().is_some_and(|dir| path == dir.join(LOCAL_CONFIG));
-        Entry::File(File { path, format, is_replaced, was_read })
+        Entry::File(File { path, format, is_replaced, was_read, is_named: true })
     }
 
     fn format_of(&self, path: &Path) -> Option<Format> {

@@ -1,6 +1,6 @@
 //! Reads Consul's files, flags and variables, and merges them in Consul's order.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -33,23 +33,28 @@ pub(super) struct Input {
     /// A key whose number is octal, which 0.4.0 read as decimal.
     pub(super) octal: Option<String>,
     pub(super) problems: Vec<ConfigError>,
-    /// What 0.4.0 found in the sources, from which it decided whether to translate them.
+    /// The files that 0.4.0 overlooked.
+    pub(super) newly_read: BTreeSet<PathBuf>,
     pub(super) signs: Signs,
 }
 
+/// What shows whether the sources are meant for Consul, under that program's name.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Signs {
-    /// A key that the agent accepts only in translation.
+    /// A source that 0.4.0 read too has a key that the agent accepts only in translation.
     pub(super) has_consul_keys: bool,
-    /// A key or value that Consul would not accept.
-    pub(super) has_problems: bool,
+    /// Consul would reject a file that a flag names. It may be in our format, which reports its problems itself.
+    pub(super) has_named_problems: bool,
+    /// The image's directory has such keys or problems. Our format would not even read it.
+    pub(super) needs_image: bool,
 }
 
 /// One file, fragment or variable, without its services and checks.
 #[derive(Clone, Default)]
 pub(super) struct Source {
     values: Values,
-    signs: Signs,
+    has_consul_keys: bool,
+    has_problems: bool,
 }
 
 impl Arguments {
@@ -66,7 +71,6 @@ impl Arguments {
                     input
                         .problems
                         .push(ConfigError::Interface { reason, hint: net::interface_hint(interface) });
-                    input.signs.has_problems = true;
                 }
             }
         }
@@ -97,7 +101,7 @@ impl Arguments {
 
     fn read_files(&self, input: &mut Input) {
         let files = self.files();
-        input.signs.has_problems |= !files.problems.is_empty();
+        input.signs.needs_image = files.is_image_unreadable;
         input.problems.extend(files.problems);
         input.located.unread = files.unread;
         // A file can be named several times, and a pipe can be read only once.
@@ -111,6 +115,7 @@ impl Arguments {
         let is_written = |text: &str| texts.values().flatten().any(|it| it.trim() == text.trim());
         let local_text = self.image.local_config.as_deref().filter(|text| !is_written(text));
         let (mut parsed, mut local_config) = (BTreeMap::<PathBuf, Source>::new(), Source::default());
+        let mut was_read = BTreeSet::new();
         for entry in files.entries {
             let file = match entry {
                 Entry::File(file) => file,
@@ -138,13 +143,20 @@ impl Arguments {
                 }
                 (None, Err(reason)) => {
                     input.problems.push(ConfigError::read(path, reason.clone()));
-                    Source::default()
+                    Source { has_problems: true, ..Source::default() }
                 }
             };
             parsed.insert(id, source.clone());
             if file.was_read {
                 input.merge_released(&source);
+                was_read.insert(identity(path));
             }
+            if file.is_named {
+                input.signs.has_named_problems |= source.has_problems;
+            } else {
+                input.signs.needs_image |= source.has_consul_keys || source.has_problems;
+            }
+            input.newly_read.insert(path.clone());
             if is_replaced {
                 source = local_config.clone();
             }
@@ -155,6 +167,7 @@ impl Arguments {
             input.merge(source.values);
         }
         input.merge_released(&local_config);
+        input.newly_read.retain(|path| !was_read.contains(&identity(path)));
     }
 }
 
@@ -178,8 +191,7 @@ impl Input {
 
     fn merge_released(&mut self, source: &Source) {
         self.released.merge_all(source.values.clone());
-        self.signs.has_consul_keys |= source.signs.has_consul_keys;
-        self.signs.has_problems |= source.signs.has_problems;
+        self.signs.has_consul_keys |= source.has_consul_keys;
     }
 
     /// Records the services, checks, warnings and problems of a text, and returns its other values.
@@ -210,7 +222,7 @@ impl Input {
                 hint: None,
             });
         }
-        Source { values, signs: Signs { has_consul_keys, has_problems: !problems.is_empty() } }
+        Source { values, has_consul_keys, has_problems: !problems.is_empty() }
     }
 
     /// As in Consul, a key may be repeated. Its last value wins, except that HCL joins lists.

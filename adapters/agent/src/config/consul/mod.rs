@@ -28,7 +28,7 @@ use serde_json::{Value, json};
 
 pub(crate) use self::arguments::Arguments;
 use self::data_dir::Directories;
-use self::input::{Input, Signs};
+use self::input::Input;
 use self::translator::{Overlay, Translator};
 use self::values::Values;
 use super::definitions::{Defined, Definition, DefinitionKind};
@@ -78,17 +78,17 @@ impl Arguments {
         if !self.paths.iter().all(|path| path.is_file() || path.is_dir()) {
             return false;
         }
-        let Input { released: values, signs: Signs { has_consul_keys, has_problems }, .. } = self.read();
+        let Input { released: values, signs, .. } = self.read();
         let has_port = ["bind_addr", "advertise_addr"]
             .iter()
             .filter_map(|key| values.text(key))
             .any(addresses::has_port);
-        if has_consul_keys || has_port || has_problems {
-            return has_consul_keys;
+        if signs.has_consul_keys || has_port || signs.has_named_problems {
+            return signs.has_consul_keys;
         }
         match values.text("data_dir").map(Path::new).filter(|_| !self.is_dev) {
             Some(dir) => dir.join(ConsulMode::MARKER).exists() || !dir.join("registrations.log").exists(),
-            None => self.image.has_variables(),
+            None => self.image.has_variables() || signs.needs_image,
         }
     }
 }
@@ -100,14 +100,13 @@ fn translate(
     overlay: Overlay,
 ) -> Result<Translation, ConfigError> {
     take(&mut input.problems).into_iter().try_for_each(Err)?;
+    let mut held_back = if directories.is_upgraded { upgrade::hold_back(&mut input) } else { Vec::new() };
+    held_back.retain(|key| !overlay.has(key));
     let mut located = take(&mut input.located);
-    let held_back = if directories.is_upgraded {
-        upgrade::hold_back(&mut input.values, &input.released)
-    } else {
-        Vec::new()
-    };
     let (consul, mut translator) = (&input.values, Translator::new(&input, directories, is_dev, overlay));
-    held_back.into_iter().for_each(|key| translator.keep_as_before(key));
+    if !held_back.is_empty() {
+        translator.keep_as_before(&held_back.join(", "));
+    }
     input.doubts.iter().for_each(|doubt| translator.reject_if_new(doubt.clone()));
     if let Some(key) = input.octal.as_ref().filter(|_| directories.is_upgraded) {
         let text = "has a leading zero. Consul reads it as octal, but it was decimal before the upgrade. Remove the zero";

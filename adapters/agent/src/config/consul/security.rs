@@ -127,8 +127,11 @@ impl Translator<'_> {
         match theirs.map_or(Ok(None), |path| state::read_keyring(path)) {
             Ok(keys) => self.mode.seed_keys = keys.unwrap_or_default(),
             Err(error) => {
-                let advice = "Run the agent as Consul's user, or set 'encrypt_key' in the overlay";
-                self.cannot_honor("encrypt", &format!("cannot read Consul's gossip keys: {error}. {advice}"));
+                // An upgraded agent without a keyring has been gossiping without a key.
+                self.reject_if_new(format!(
+                    "Cannot honor the security setting 'encrypt': cannot read Consul's gossip keys: {error}. Run the agent \
+                     as Consul's user, or set 'encrypt_key' in the overlay. If Consul has no key, pass -disable-keyring-file"
+                ));
             }
         }
         is_configured || !self.mode.seed_keys.is_empty()
@@ -186,6 +189,13 @@ impl Translator<'_> {
             let text =
                 "as in Consul without ACLs, other hosts can read and change everything through the HTTP API";
             self.warnings.push(text.to_owned());
+        }
+        let writers = "http_config.allow_write_http_from";
+        if has_socket && !self.consul.texts(writers).is_empty() && !self.overlay.has(writers) {
+            self.reject_if_new(format!(
+                "With '{writers}', Consul rejects all writes on a Unix socket, but Tidings treats them as writes from \
+                 127.0.0.1. If you can accept that, repeat the setting in the overlay"
+            ));
         }
         for key in ["unix_sockets.user", "unix_sockets.group"] {
             if has_socket && self.consul.text(key).is_some() {

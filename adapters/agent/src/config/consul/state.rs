@@ -38,14 +38,6 @@ impl Marker {
     }
 }
 
-/// The tokens in Consul's `acl-tokens.json` that affect clients.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub(crate) struct SavedTokens {
-    pub(super) default: String,
-    pub(super) dns: String,
-}
-
 fn fingerprint(key: &Bytes) -> String {
     STANDARD.encode(digest(&SHA256, key))
 }

@@ -16,6 +16,7 @@ use crate::config::definitions::{Defined, Definition};
 use crate::config::error::ConfigError;
 use crate::config::input::file;
 use crate::config::input::sources::{self, Source};
+use crate::config::settings::row::Slot;
 use crate::config::settings::sections::ConsulMode;
 use crate::config::settings::values::Settings;
 
@@ -45,6 +46,9 @@ impl Overlay {
                 match &*name.to_ascii_lowercase() {
                     "service" | "services" | "check" | "checks" => {}
                     key @ ("access" | "watches" | "event_handlers") => values.merge(key, items(value).into()),
+                    // As in the settings, a later file cannot turn such a switch off.
+                    key if values.is_on(key)
+                        && matches!(Settings::default().slot(key), Some(Slot::Bool(_))) => {}
                     key => values.merge(key, value.clone()),
                 }
             }

@@ -1,55 +1,89 @@
 //! Keeps an upgrade from changing what an agent is, or whom it admits.
 //!
 //! Version 0.4.0 merged Consul's sources in another order, and overlooked some. In a data directory from that version,
-//! Consul's values apply only if they restrict access or are harmless. `doctor` suggests the others.
+//! Consul's values apply only if they restrict access. `doctor` suggests the others.
 
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use super::input::Input;
+use super::table::{self, Effect};
 use super::translator::Translator;
-use super::values::Values;
+use super::values::{Values, items};
 use crate::config::settings::sections::Suggestion;
+use crate::util::quote::EscapedText;
 
-/// Changing one of these would rename the agent, move it, or cut it off from its cluster or its store.
-const IDENTITY: [&str; 10] = [
-    "node_name",
-    "node_id",
-    "datacenter",
-    "domain",
-    "alt_domain",
-    "advertise_addr",
-    "ports.serf_lan",
-    "server",
-    "bootstrap",
-    "bootstrap_expect",
+/// The starts of the keys whose own steps compare the two results: addresses, the data directory, ACLs and TLS.
+const COMPARED_LATER: [&str; 19] = [
+    "addresses.",
+    "client_addr",
+    "bind_addr",
+    "serf_lan",
+    "serf_wan",
+    "ports.http",
+    "ports.dns",
+    "ports.serf_wan",
+    "data_dir",
+    "acl",
+    "tls",
+    "verify_",
+    "ca_",
+    "cert_file",
+    "key_file",
+    "auto_encrypt.",
+    "unix_sockets.user",
+    "unix_sockets.group",
+    "http_config.block_endpoints",
 ];
 
-/// Switches, each with its default and the value that grants access.
-const GRANTS: [(&str, bool, bool); 4] = [
-    ("enable_script_checks", false, true),
-    ("enable_local_script_checks", false, true),
-    ("encrypt_verify_incoming", true, false),
-    ("encrypt_verify_outgoing", true, false),
-];
-
-/// Gives `values` those of `released` that must not change, and returns their keys.
-pub(super) fn hold_back(values: &mut Values, released: &Values) -> Vec<&'static str> {
-    let differs = |key: &&str| values.0.get(*key) != released.0.get(*key);
-    let mut keys: Vec<&str> = IDENTITY.into_iter().filter(differs).collect();
-    for (key, default, grants) in GRANTS {
-        let is_granted = |values: &Values| values.switch(key).unwrap_or(default) == grants;
-        keys.extend((is_granted(values) && !is_granted(released)).then_some(key));
-    }
-    let (writers, blocked) = ("http_config.allow_write_http_from", "http_config.block_endpoints");
-    let (now, before) = (values.texts(writers), released.texts(writers));
-    let has_more_writers =
-        !before.is_empty() && (now.is_empty() || now.iter().any(|it| !before.contains(it)));
-    keys.extend(has_more_writers.then_some(writers));
-    let (now, before) = (values.texts(blocked), released.texts(blocked));
-    keys.extend(before.iter().any(|it| !now.contains(it)).then_some(blocked));
-    for key in &keys {
-        match released.0.get(*key) {
-            Some(value) if *key == blocked => values.merge(key, value.clone()),
-            Some(value) => values.set(key, value.clone()),
-            None => drop(values.0.remove(*key)),
+/// Whether a key may change from `before` to `now`.
+fn may_change(key: &str, now: Option<&Value>, before: Option<&Value>) -> bool {
+    let [new, old] = [now, before].map(|value| value.map_or(&[][..], items));
+    let is_subset = |these: &[Value], others: &[Value]| these.iter().all(|it| others.contains(it));
+    let mode =
+        |value: Option<&Value>| u32::from_str_radix(value.and_then(Value::as_str).unwrap_or("600"), 8).ok();
+    match key {
+        "enable_script_checks" | "enable_local_script_checks" => now != Some(&Value::Bool(true)),
+        "encrypt_verify_incoming" | "encrypt_verify_outgoing" => now != Some(&Value::Bool(false)),
+        "encrypt" => now.is_some_and(|key| key != ""),
+        "http_config.allow_write_http_from" => old.is_empty() || !new.is_empty() && is_subset(new, old),
+        "unix_sockets.mode" => mode(now).zip(mode(before)).is_some_and(|(new, old)| new & !old == 0),
+        _ => {
+            COMPARED_LATER.iter().any(|start| key.starts_with(start))
+                || table::find(key).is_some_and(|row| matches!(row.effect, Effect::Unused(_) | Effect::Unsafe(_)))
+                // Only the order differs.
+                || is_subset(new, old) && is_subset(old, new)
         }
+    }
+}
+
+/// Undoes the changes that need consent, and returns their keys.
+pub(super) fn hold_back(input: &mut Input) -> Vec<String> {
+    let Input { values: Values(values), released: Values(released), located, newly_read, .. } = input;
+    let all: BTreeSet<&String> = values.keys().chain(released.keys()).collect();
+    let is_held = |key: &&String| {
+        let (now, before) = (values.get(*key), released.get(*key));
+        now != before && !may_change(key, now, before)
+    };
+    let mut keys: Vec<String> = all.into_iter().filter(is_held).cloned().collect();
+    for key in &keys {
+        match released.get(key) {
+            Some(value) => values.insert(key.clone(), value.clone()),
+            None => values.remove(key),
+        };
+    }
+    if located.definitions.iter().any(|it| newly_read.contains(&it.file)) {
+        located.definitions.retain(|it| !newly_read.contains(&it.file));
+        keys.extend(["services", "checks"].map(str::to_owned));
+    }
+    // Both lists apply.
+    let blocked = "http_config.block_endpoints";
+    let now = input.values.texts(blocked);
+    let lost: Vec<&str> = input.released.texts(blocked).into_iter().filter(|it| !now.contains(it)).collect();
+    if !lost.is_empty() {
+        input.values.merge(blocked, lost.into());
+        keys.push(blocked.to_owned());
     }
     keys
 }
@@ -85,10 +119,11 @@ impl Translator<'_> {
         self.mode.suggestions.push(Suggestion { seen: seen.into(), advice: advice.into() });
     }
 
-    pub(super) fn keep_as_before(&mut self, key: &str) {
+    pub(super) fn keep_as_before(&mut self, keys: &str) {
         self.suggest(
-            format!("`{key}` keeps its value from before the upgrade, but Consul would take another from the same sources."),
-            "To use Consul's value, pass it as a flag or with -hcl, and remove the flags that contradict it.",
+            format!("These settings keep their values from before the upgrade, unlike in Consul: {}.", EscapedText(keys)),
+            "To use Consul's values, name the whole configuration directory with -config-dir, and remove the values that \
+             other files, flags or variables override.",
         );
     }
 

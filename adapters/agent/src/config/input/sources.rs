@@ -1,5 +1,6 @@
 //! Finds and merges configuration files, and warns about files that are empty or contradict each other.
 
+use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -134,6 +135,13 @@ pub(crate) fn is_hidden(path: &Path) -> bool {
     name_starts_with(path, ".")
 }
 
+fn is_apple_double(path: &Path) -> bool {
+    let mut start = [0; 4];
+    path.is_file()
+        && fs::File::open(path).and_then(|mut it| it.read_exact(&mut start)).is_ok()
+        && start == [0, 5, 0x16, 7]
+}
+
 fn name_starts_with(path: &Path, start: &str) -> bool {
     path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(start.as_bytes()))
 }
@@ -143,13 +151,17 @@ pub(crate) fn list(dir: &Path) -> Result<ConfigFiles, String> {
     let mut listed = ConfigFiles::default();
     for entry in fs::read_dir(dir).map_err(failed)? {
         let path = entry.map_err(failed)?.path();
-        // macOS writes a binary `._NAME` beside each file of an archive or share. `.#NAME` is a lock of Emacs.
-        if path.is_dir() || name_starts_with(&path, "._") || name_starts_with(&path, ".#") {
+        // macOS writes a binary `._NAME` beside each file of an archive or share. The link `.#NAME` is a lock of Emacs.
+        let is_from_macos = name_starts_with(&path, "._");
+        if path.is_dir()
+            || is_from_macos && is_apple_double(&path)
+            || name_starts_with(&path, ".#") && !path.exists()
+        {
             continue;
         }
         // A link whose target is missing may be the ACLs on a volume that is not mounted yet. Reading it reports that.
         let is_readable = path.is_file() || !path.exists();
-        if (has_extension(&path, "json") || has_extension(&path, "hcl")) && is_readable {
+        if (has_extension(&path, "json") || has_extension(&path, "hcl")) && is_readable && !is_from_macos {
             listed.configuration.push(path);
         } else if is_hidden(&path) {
             listed.hidden.push(path);

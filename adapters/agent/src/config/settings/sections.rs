@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
-
-use crate::config::consul::state::SavedTokens;
 
 /// Access control settings as given; empty and `None` mean unset.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -104,6 +103,14 @@ pub struct ConsulMode {
     pub(crate) saved_tokens: Option<SavedTokens>,
     /// What the upgrade from 0.4.0 has left unchanged.
     pub(crate) suggestions: Vec<Suggestion>,
+}
+
+/// The tokens in Consul's `acl-tokens.json` that affect clients.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct SavedTokens {
+    pub(crate) default: String,
+    pub(crate) dns: String,
 }
 
 /// A change that needs the operator's consent.

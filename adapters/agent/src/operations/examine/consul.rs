@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 use std::sync::Mutex;
 
-use super::DoctorReport;
 use super::finding::Finding;
 use crate::config::{ConsulMode, RegistryConfig};
 use crate::util::env;
@@ -31,23 +30,23 @@ impl ConsulState {
         copied.unwrap_or_else(|error| Err(FileError::new("write", path, error.into())))
     }
 
-    pub(super) async fn add_to(&self, report: &mut DoctorReport, own_name: &str) {
+    pub(super) fn suggestions(&self, own_name: &str) -> Vec<Finding> {
+        let suggestions = &lock(&self.mode).suggestions;
+        suggestions
+            .iter()
+            .map(|it| Finding::new("consul-mode", vec![own_name.to_owned()], &it.seen, &it.advice))
+            .collect()
+    }
+
+    /// # Errors
+    /// A keyring cannot be read.
+    pub(super) async fn retired_key(&self, own_name: &str) -> Result<Option<Finding>, String> {
         let mode = lock(&self.mode).clone();
-        let finding = |trouble, seen: &str, advice: &str| {
-            Finding::new(trouble, vec![own_name.to_owned()], seen, advice)
-        };
-        report
-            .suggestions
-            .extend(mode.suggestions.iter().map(|it| finding("consul-mode", &it.seen, &it.advice)));
-        let Some(dir) = self.data_dir.clone().filter(|_| mode.is_on) else { return };
-        match env::spawn_blocking(move || mode.retired_keys(&dir)).await.unwrap_or_else(|it| Err(it.to_string())) {
-            Ok(0) => {}
-            Ok(_) => report.findings.push(finding(
-                "retired-key",
-                "This agent still accepts a gossip key that Consul has retired, so anyone who has that key can join.",
-                "Replace it on all members with `tidings keys -rotate`.",
-            )),
-            Err(error) => report.unchecked.push(format!("whether Consul has retired a gossip key: {error}")),
-        }
+        let Some(dir) = self.data_dir.clone().filter(|_| mode.is_on) else { return Ok(None) };
+        let count =
+            env::spawn_blocking(move || mode.retired_keys(&dir)).await.map_err(|it| it.to_string())??;
+        let seen = "This agent still accepts a gossip key that Consul has retired, so anyone who has that key can join.";
+        let advice = "Replace it on all members with `tidings keys -rotate`.";
+        Ok((count > 0).then(|| Finding::new("retired-key", vec![own_name.to_owned()], seen, advice)))
     }
 }
