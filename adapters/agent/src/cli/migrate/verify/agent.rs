@@ -106,7 +106,9 @@ pub(super) fn watches([consul, tidings]: &[Description; 2]) -> Outcome {
     } else if configured == 0 {
         Outcome::Absent("neither agent has any")
     } else {
-        Outcome::compared(format!("{scope}, none of which is failing"), [])
+        // Consul reports the watches that it started with, also after a reload has removed them.
+        let unknown = if expected > 0 { "; not checked: whether Consul still runs its own" } else { "" };
+        Outcome::compared(format!("{scope}, none of which is failing{unknown}"), [])
     }
 }
 
