@@ -4,7 +4,7 @@
 # Flags of a command; those that take a value end in "=".
 _tidings_flags() {
     case $1 in
-    'agent') echo '-advertise= -bind= -broadcast-timeout= -check-config -cluster-name= -config-dir= -config-file= -consul -consul-overlay= -data-dir= -datacenter= -dev -dev-share-store -disable-compression -discover= -dns-addr= -domain= -enable-local-script-checks -enable-script-checks -encrypt= -event-handler= -http-addr= -http-cert-file= -http-client-ca-file= -http-key-file= -http-open -http-require-client-cert -http-token= -https-addr= -iface= -join= -keyring-file= -log-json -log-level= -mdns-disable-ipv4 -mdns-disable-ipv6 -mdns-iface= -node= -node-meta= -pid-file= -profile= -protocol= -recursor= -rejoin -replay -rest-addr= -retry-interval= -retry-join= -retry-max= -role= -rpc-addr= -serve-before-join -service-ttl= -snapshot= -store -syslog -tag= -tags-file= -ui -wan-advertise= -wan-bind= -wan-encrypt= -wan-join= -help' ;;
+    'agent') echo '-advertise= -bind= -broadcast-timeout= -check-config -cluster-name= -config-dir= -config-file= -consul -consul-overlay= -data-dir= -datacenter= -dev -dev-share-store -disable-compression -discover= -dns-addr= -domain= -enable-local-script-checks -enable-script-checks -encrypt= -event-handler= -http-addr= -http-cert-file= -http-client-ca-file= -http-key-file= -http-open -http-require-client-cert -http-token= -https-addr= -iface= -join= -keyring-file= -log-file= -log-json -log-level= -log-rotate-bytes= -log-rotate-duration= -log-rotate-max-files= -mdns-disable-ipv4 -mdns-disable-ipv6 -mdns-iface= -node= -node-meta= -pid-file= -profile= -protocol= -recursor= -rejoin -replay -rest-addr= -retry-interval= -retry-join= -retry-max= -role= -rpc-addr= -serve-before-join -service-ttl= -snapshot= -store -syslog -tag= -tags-file= -ui -wan-advertise= -wan-bind= -wan-encrypt= -wan-join= -help' ;;
     'apps') echo '-ca-file= -client-cert= -client-key= -format= -http-addr= -http-ca-file= -rpc-addr= -rpc-auth= -tls-server-name= -token= -token-file= -help' ;;
     'backup') echo '-ca-file= -client-cert= -client-key= -format= -http-addr= -http-ca-file= -stale -tls-server-name= -token= -token-file= -help' ;;
     'datacenters') echo '-ca-file= -client-cert= -client-key= -format= -http-addr= -http-ca-file= -rpc-addr= -rpc-auth= -tls-server-name= -token= -token-file= -help' ;;
@@ -35,9 +35,10 @@ _tidings_flags() {
     'migrate acls') echo '-allow-key-listing -consul-addr= -consul-ca-file= -consul-client-cert= -consul-client-key= -consul-tls-server-name= -consul-token-file= -dry-run -format= -help' ;;
     'migrate catalog') echo '-allow-no-acls -ca-file= -client-cert= -client-key= -consul-addr= -consul-ca-file= -consul-client-cert= -consul-client-key= -consul-tls-server-name= -consul-token-file= -dry-run -force -format= -http-addr= -http-ca-file= -tls-server-name= -token= -token-file= -help' ;;
     'migrate config') echo '-help' ;;
-    'migrate keys') echo '-allow-no-acls -ca-file= -client-cert= -client-key= -consul-addr= -consul-ca-file= -consul-client-cert= -consul-client-key= -consul-tls-server-name= -consul-token-file= -delete -dry-run -force -format= -http-addr= -http-ca-file= -tls-server-name= -token= -token-file= -wait= -help' ;;
+    'migrate keys') echo '-allow-no-acls -ca-file= -client-cert= -client-key= -consul-addr= -consul-ca-file= -consul-client-cert= -consul-client-key= -consul-tls-server-name= -consul-token-file= -delete -dry-run -force -format= -http-addr= -http-ca-file= -remaining -tls-server-name= -token= -token-file= -wait= -help' ;;
     'migrate mirror') echo '-allow-no-acls -ca-file= -client-cert= -client-key= -consul-addr= -consul-ca-file= -consul-client-cert= -consul-client-key= -consul-tls-server-name= -consul-token-file= -dry-run -format= -http-addr= -http-ca-file= -tls-server-name= -token= -token-file= -ttl= -help' ;;
-    'migrate verify') echo '-acls -allow-no-acls -ca-file= -client-cert= -client-key= -consul-addr= -consul-ca-file= -consul-client-cert= -consul-client-key= -consul-tls-server-name= -consul-token-file= -final -format= -http-addr= -http-ca-file= -keys -prefix= -tls-server-name= -token= -token-file= -wait= -help' ;;
+    'migrate services') echo '-allow-no-acls -ca-file= -client-cert= -client-key= -consul-addr= -consul-ca-file= -consul-client-cert= -consul-client-key= -consul-tls-server-name= -consul-token-file= -dry-run -format= -http-addr= -http-ca-file= -tls-server-name= -token= -token-file= -help' ;;
+    'migrate verify') echo '-acls -allow-no-acls -ca-file= -client-cert= -client-key= -consul-addr= -consul-ca-file= -consul-client-cert= -consul-client-key= -consul-tls-server-name= -consul-token-file= -final -format= -http-addr= -http-ca-file= -keys -prefix= -skip= -skip-host= -tls-server-name= -token= -token-file= -wait= -help' ;;
     'monitor') echo '-ca-file= -client-cert= -client-key= -http-addr= -http-ca-file= -log-level= -rpc-addr= -rpc-auth= -tls-server-name= -token= -token-file= -help' ;;
     'nodes') echo '-ca-file= -client-cert= -client-key= -datacenter= -format= -http-addr= -http-ca-file= -tls-server-name= -token= -token-file= -help' ;;
     'pass') echo '-ca-file= -client-cert= -client-key= -format= -http-addr= -http-ca-file= -note= -tls-server-name= -token= -token-file= -help' ;;
@@ -96,7 +97,11 @@ _tidings_values() {
     'agent:iface') echo '<any>' ;;
     'agent:join') echo '<any>' ;;
     'agent:keyring-file') echo '<file>' ;;
+    'agent:log-file') echo '<any>' ;;
     'agent:log-level') echo 'trace debug info warn err' ;;
+    'agent:log-rotate-bytes') echo '<any>' ;;
+    'agent:log-rotate-duration') echo '<any>' ;;
+    'agent:log-rotate-max-files') echo '<any>' ;;
     'agent:mdns-iface') echo '<any>' ;;
     'agent:node') echo '<any>' ;;
     'agent:node-meta') echo '<any>' ;;
@@ -471,6 +476,21 @@ _tidings_values() {
     'migrate mirror:token') echo '<any>' ;;
     'migrate mirror:token-file') echo '<file>' ;;
     'migrate mirror:ttl') echo '<any>' ;;
+    'migrate services:ca-file') echo '<file>' ;;
+    'migrate services:client-cert') echo '<file>' ;;
+    'migrate services:client-key') echo '<file>' ;;
+    'migrate services:consul-addr') echo '<any>' ;;
+    'migrate services:consul-ca-file') echo '<file>' ;;
+    'migrate services:consul-client-cert') echo '<file>' ;;
+    'migrate services:consul-client-key') echo '<file>' ;;
+    'migrate services:consul-tls-server-name') echo '<any>' ;;
+    'migrate services:consul-token-file') echo '<file>' ;;
+    'migrate services:format') echo 'text json' ;;
+    'migrate services:http-addr') echo '<any>' ;;
+    'migrate services:http-ca-file') echo '<file>' ;;
+    'migrate services:tls-server-name') echo '<any>' ;;
+    'migrate services:token') echo '<any>' ;;
+    'migrate services:token-file') echo '<file>' ;;
     'migrate verify:ca-file') echo '<file>' ;;
     'migrate verify:client-cert') echo '<file>' ;;
     'migrate verify:client-key') echo '<file>' ;;
@@ -484,6 +504,8 @@ _tidings_values() {
     'migrate verify:http-addr') echo '<any>' ;;
     'migrate verify:http-ca-file') echo '<file>' ;;
     'migrate verify:prefix') echo '<any>' ;;
+    'migrate verify:skip') echo '<any>' ;;
+    'migrate verify:skip-host') echo '<any>' ;;
     'migrate verify:tls-server-name') echo '<any>' ;;
     'migrate verify:token') echo '<any>' ;;
     'migrate verify:token-file') echo '<file>' ;;
@@ -797,7 +819,7 @@ _tidings_second() {
     case $1 in
     handlers) echo 'add remove' ;;
     kv) echo 'delete export get import list put' ;;
-    migrate) echo 'acls catalog config keys mirror verify' ;;
+    migrate) echo 'acls catalog config keys mirror services verify' ;;
     session) echo 'create destroy info list renew' ;;
     store) echo 'recover status' ;;
     token) echo 'create list may self' ;;
