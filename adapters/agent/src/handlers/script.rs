@@ -113,14 +113,14 @@ fn start(program: &str, args: &[String], task: &mut Task<'_>) -> io::Result<Star
     command.args(args).envs(std::mem::take(&mut task.env));
     command.stdin(Stdio::piped()).stdout(writer.try_clone()?).stderr(writer);
     if task.timeout.is_some() {
-        // Lets a time-out kill the script's children too.
+        // Lets a timeout kill the script's children too.
         command.process_group(0);
     }
     let (child, awaited) = child_process::spawn(&mut command)?;
     Ok((child, awaited, OutputPipe(Some(reader))))
 }
 
-/// Returns the exit status (`None` on time-out) and the output.
+/// Returns the exit status (`None` on timeout) and the output.
 async fn finish(started: Started, task: &Task<'_>) -> io::Result<(Option<ExitStatus>, OutputTail)> {
     let (mut child, _awaited, mut pipe) = started;
     let stdin = child.stdin.take();
