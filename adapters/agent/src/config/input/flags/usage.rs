@@ -23,7 +23,10 @@ const GROUPS: &[(&str, &str)] = &[
     ("KV store", "store dev-share-store"),
     ("Health checks and event handlers", "enable-local-script-checks enable-script-checks event-handler"),
     ("Multiple datacenters", "wan-bind wan-advertise wan-join wan-encrypt"),
-    ("Logging", "log-level log-json syslog"),
+    (
+        "Logging",
+        "log-level log-json log-file log-rotate-bytes log-rotate-duration log-rotate-max-files syslog",
+    ),
     ("Consul's configuration", "consul consul-overlay"),
     ("Blued-compatible apps", "rest-addr service-ttl"),
 ];
