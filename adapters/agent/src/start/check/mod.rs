@@ -7,8 +7,8 @@ mod user;
 
 use self::findings::Findings;
 use self::user::ServiceUser;
-use super::report;
 use super::supervisor::PidFile;
+use super::{LAST_OUTPUT, report};
 use crate::config::{AgentConfig, Flags, Settings, StoreConfig, resolve};
 use crate::daemon::config_services;
 use crate::daemon::main_loop::Outputs;
@@ -35,6 +35,7 @@ pub(super) fn run(flags: &Flags, outputs: &Outputs) -> u8 {
         count => out.headline(&format!("Found {count} problems")),
     }
     if problems.is_empty() {
+        out.flush(LAST_OUTPUT);
         outputs
             .errors
             .plain("Not checked: whether the ports will be free, and whether the addresses to join respond");
