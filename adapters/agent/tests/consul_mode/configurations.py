@@ -69,6 +69,9 @@ def consul_command(program: str, case: Case, directory: Path) -> list[str]:
         flags += variables.get(f"CONSUL_{name}", from_interface).split()
     if "CONSUL_LOCAL_CONFIG" in variables:
         (directory / "image/local.json").write_text(variables["CONSUL_LOCAL_CONFIG"])
+    # The file that Consul skips may have its only management token. `acl.tokens.master` wins over this one.
+    if any(not target.endswith((".hcl", ".json")) for target in case.links.values()):
+        flags += ["-hcl", f'acl_master_token = "{MANAGEMENT[0]}"']
     return [program, "agent", *flags, *case.flags]
 
 
@@ -195,7 +198,9 @@ class Comparison:
         (self.directory / "overlay.hcl").write_text(self.case.overlay)
         translation = self.run(program, "migrate", "config")
         if '"access"' in translation.stdout or "migrate acls" in translation.stderr:
-            (self.directory / "overlay.hcl").write_text(self.case.overlay + access_block(tokens or {MANAGEMENT[0]: None}))
+            # A server needs a token for the test's setup, even if Consul has skipped the file that enables ACLs.
+            tokens = tokens or ({MANAGEMENT[0]: None} if self.case.is_server else {})
+            (self.directory / "overlay.hcl").write_text(self.case.overlay + access_block(tokens))
             translation = self.run(program, "migrate", "config")
         return translation
 
