@@ -3,7 +3,7 @@
 use tidings_core::Encryption;
 
 use super::error::ConfigError;
-use super::keys::decode_key;
+use super::keys::{decode_key, has_key_size};
 use super::settings::row;
 use super::settings::sections::ControlSettings;
 use super::settings::values::Settings;
@@ -60,9 +60,7 @@ impl EncryptionConfig {
             text => Some(decode_key(text).map_err(wrong)?),
         };
         match &key {
-            Some(key) if !matches!(key.len(), 16 | 24 | 32) => {
-                Err(wrong("key size must be 16, 24 or 32 bytes".to_owned()))
-            }
+            Some(key) if !has_key_size(key) => Err(wrong("key size must be 16, 24 or 32 bytes".to_owned())),
             _ => Ok(Encryption { key, verify_incoming, verify_outgoing }),
         }
     }

@@ -29,6 +29,11 @@ pub fn decode_key(text: &str) -> Result<Bytes, String> {
         .map_err(|_| format!("illegal base64 data at input byte {}", illegal_byte(text.as_bytes())))
 }
 
+/// Whether a key has one of the sizes of AES.
+pub(crate) fn has_key_size(key: &Bytes) -> bool {
+    matches!(key.len(), 16 | 24 | 32)
+}
+
 /// The offset that Serf reports: an invalid byte, wrong padding, or the start of an incomplete group.
 fn illegal_byte(text: &[u8]) -> usize {
     let good = |b: &u8| b.is_ascii_alphanumeric() || matches!(b, b'+' | b'/');
@@ -86,7 +91,7 @@ pub(super) fn read_keyring(path: &Path) -> Result<FileContent<Vec<Bytes>>, Strin
         return keys.iter().enumerate().map(decode).collect::<Result<_, _>>().map(FileContent::intact);
     };
     let usable = keys.iter().filter_map(|key| decode_key(key).ok());
-    let usable: Vec<Bytes> = usable.filter(|key| matches!(key.len(), 16 | 24 | 32)).collect();
+    let usable: Vec<Bytes> = usable.filter(has_key_size).collect();
     if usable.is_empty() {
         return Err(wrong(&fault));
     }

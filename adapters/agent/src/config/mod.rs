@@ -37,6 +37,7 @@ pub use self::input::flags::{FlagError, Flags};
 pub(crate) use self::input::flags::{Invocation, RejectedFlags};
 pub(crate) use self::input::hcl;
 pub(crate) use self::input::log_format::LogFormatArguments;
+pub(crate) use self::keys::has_key_size;
 pub use self::keys::{decode_key, render_keyring};
 pub use self::listeners::{HttpConfig, RestConfig};
 pub use self::mdns::MdnsConfig;

@@ -12,7 +12,7 @@ use tidings_core::registry::node::NodeInfo;
 use super::access::AccessConfig;
 use super::dns::{self, DnsConfig, domain_name};
 use super::error::ConfigError;
-use super::keys::decode_key;
+use super::keys::{decode_key, has_key_size};
 use super::listeners::{self, HttpConfig, RestConfig};
 use super::settings::row;
 use super::settings::sections::ConsulMode;
@@ -152,7 +152,9 @@ impl RegistryConfig {
     /// `access` has rules, and this agent is a replica without a `store_key`.
     pub(crate) fn check_store_key(&self, access: &AccessConfig) -> Result<(), ConfigError> {
         match &self.store {
-            Some(StoreConfig::Replicated(replica)) if access.tokens.is_some() && !replica.has_key() => {
+            Some(StoreConfig::Replicated(replica))
+                if access.tokens.is_some() && replica.admits_any_member() =>
+            {
                 let agents = if self.consul.is_on { "server" } else { "agent that has -store=3 or -store=5" };
                 let reason = format!(
                     "a replicated store with 'access' needs 'store_key', because any member could otherwise pose as a \
@@ -335,7 +337,7 @@ fn replica(settings: &Settings, voters: u8) -> Result<StoreConfig, ConfigError> 
     };
     let key = Some(&settings.store_key).filter(|text| !text.is_empty()).map(|text| decode_key(text));
     let key = key.transpose().map_err(|error| invalid(&error))?;
-    if key.as_ref().is_some_and(|key| ![16, 24, 32].contains(&key.len())) {
+    if key.as_ref().is_some_and(|key| !has_key_size(key)) {
         return Err(invalid("it must have 16, 24 or 32 bytes"));
     }
     if key.is_some() && key == decode_key(&settings.encrypt_key).ok() {
@@ -357,6 +359,7 @@ fn replica(settings: &Settings, voters: u8) -> Result<StoreConfig, ConfigError> 
     };
     let mut config = ReplicaConfig::new(voters, key.as_deref(), bootstrap, heartbeat);
     (config.bootstrap_expect, config.is_elastic) = (server.bootstrap_expect, server.is_elastic);
+    config.is_keyless = server.is_keyless;
     Ok(StoreConfig::Replicated(config))
 }
 

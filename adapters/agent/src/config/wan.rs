@@ -73,7 +73,7 @@ impl GatewayConfig {
     fn new(settings: &Settings, bind: SocketAddr, advertise: SocketAddr) -> Result<Self, ConfigError> {
         let wrong = |key, reason: String| ConfigError::Setting { key, reason };
         let key = |text: &String| match keys::decode_key(text) {
-            Ok(key) if matches!(key.len(), 16 | 24 | 32) => Ok(key),
+            Ok(key) if keys::has_key_size(&key) => Ok(key),
             Ok(key) => Err(format!("it is {} bytes long, but must be 16, 24 or 32 bytes", key.len())),
             Err(error) => Err(error),
         };

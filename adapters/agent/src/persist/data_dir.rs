@@ -18,7 +18,7 @@ use crate::log::Log;
 use crate::store::announce::HostedStore;
 use crate::store::disk;
 use crate::store::local::Local;
-use crate::store::replicated::files::{GROWTH_MARKER, ReplicaFiles};
+use crate::store::replicated::files::{KEYLESS_MARKER, ReplicaFiles};
 use crate::store::replicated::{ReplicaConfig, Replicated};
 use crate::util::append_file::{AppendFile, back_up_damaged};
 use crate::util::errors::FileError;
@@ -63,6 +63,20 @@ impl DataDir {
             Ok(lock) => Ok(DataDir { path: path.to_owned(), lock: Arc::new(lock) }),
             Err((_, Errno::EWOULDBLOCK)) => Err(DataError::InUse(path.to_owned())),
             Err((_, error)) => Err(FileError::new("lock", lock_path, error.into()).into()),
+        }
+    }
+
+    /// Whether an agent is using a directory. Creates nothing.
+    ///
+    /// # Errors
+    /// The directory is inaccessible.
+    pub(crate) fn is_locked(path: &Path) -> io::Result<bool> {
+        match File::open(path.join(LOCK)).map(|file| Flock::lock(file, FlockArg::LockSharedNonblock)) {
+            Ok(Ok(_)) => Ok(false),
+            Ok(Err((_, Errno::EWOULDBLOCK))) => Ok(true),
+            Ok(Err((_, error))) => Err(error.into()),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+            Err(error) => Err(error),
         }
     }
 
@@ -169,13 +183,15 @@ impl DataDir {
         )))
     }
 
-    /// Records that a single store in this directory may be converted.
-    ///
-    /// # Errors
-    /// The file cannot be written.
-    pub(super) fn allow_growth(&self) -> Result<(), FileError> {
-        let marker = self.path.join(GROWTH_MARKER);
-        if marker.exists() { Ok(()) } else { files::replace_now(&marker, b"") }
+    fn mark_keyless(&self, is_keyless: bool) -> Result<(), FileError> {
+        let marker = self.path.join(KEYLESS_MARKER);
+        match (is_keyless, marker.exists()) {
+            (true, false) => files::replace_now(&marker, b""),
+            (false, true) => {
+                fs::remove_file(&marker).map_err(|error| FileError::new("remove", marker, error))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Opens the key-value store. Also returns its ID, which is new if the store is.
@@ -218,8 +234,14 @@ impl DataDir {
             predecessors = store_files::predecessors(&self.path, &id);
             predecessors.insert(0, id);
         }
+        self.mark_keyless(config.is_keyless)?;
+        let mut config = config.clone();
+        if config.is_keyless {
+            // No other agent has this key, so none can join the store or read from it.
+            config.set_key(crate::util::uuid::random()?.as_bytes());
+        }
         let files = ReplicaFiles::new(&self.path, Arc::clone(&self.lock));
-        Ok(Replicated::new(node, config, files, predecessors, log.clone()))
+        Ok(Replicated::new(node, &config, files, predecessors, log.clone()))
     }
 
     fn log_path(&self) -> PathBuf {

@@ -46,9 +46,6 @@ pub(crate) fn restore(
         core.registry.node.get_or_insert_default().id = id.as_str().into();
     }
     if let Some(data) = data {
-        if config.registry.consul.server.may_grow {
-            data.allow_growth()?;
-        }
         let (registrations, warning) = data.registrations()?;
         for warning in warning.into_iter().chain(data.check_queries()?) {
             log.warn("agent", format_args!("{warning}"));

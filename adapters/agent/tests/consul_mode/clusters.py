@@ -10,6 +10,8 @@ renames, stops, restarts, empties and removes servers. After each step:
 - Tidings also serves whenever a majority of its voters is running, so a cluster that Consul has lost still tests something.
 - There is at most one store, none that nobody asked for, and a single store was not converted.
 - /v1/status/leader and /v1/status/peers describe the store.
+
+Every eighth seed also runs a `bootstrap` server that has ACLs but no `store_key`, and then loses its disk.
 """
 
 import argparse
@@ -53,6 +55,7 @@ class Exemption(enum.Enum):
     DISAGREEMENT = "servers that disagree about bootstrap_expect create no store"
     NOT_JOINED = "a server with bootstrap and join addresses creates no store before it has joined"
     SPLIT = "several servers with bootstrap share one store, where Consul runs several"
+    LOST_STORE = "a lost store is not replaced by an empty one"
     SINGLE_STORE = "an existing single store is not converted"
 
 
@@ -426,10 +429,42 @@ class Cluster:
         print(f"  Consul tolerates {consul_tolerance}; Tidings serves: {serves}, voters {self.voters}; exempt: {found[0]}", flush=True)
 
 
+def lose_keyless_store(cluster: Cluster) -> None:
+    """The store has no second copy without a `store_key`, so `Cluster.step` would never empty its disk."""
+    acl = {"primary_datacenter": "dc1", "acl": {"enabled": True, "default_policy": "allow"}}
+    client = cluster.new_node(acl)
+    server = cluster.new_node({"server": True, "bootstrap": True, **acl})
+    cluster.may_have_store = True
+    for side in cluster.consul, cluster.tidings:
+        side.start(server, [client])
+        side.start(client, [server])
+        eventually(TIDINGS_SECONDS, lambda: side.write(client))
+        side.stop(server, signal.SIGKILL)
+        shutil.rmtree(side.data_dir(server))
+        side.start(server, [client])
+    eventually(TIDINGS_SECONDS, lambda: cluster.consul.write(server))
+    time.sleep(SETTLE_SECONDS)
+    cluster.check_stores()
+    assert not (cluster.tidings.data_dir(server) / "store.log").exists(), "the server has created a second store"
+    for node in server, client:
+        status, body = cluster.tidings.call(node, "PUT", "kv/lost", 30)
+        assert status == 500 and "its old data directory" in body, f"a write at {node.name}: {status} {body}"
+    for side in cluster.consul, cluster.tidings:
+        for node in server, client:
+            side.stop(node, signal.SIGKILL)
+        side.dir.rename(f"{side.dir}-keyless")
+
+
 def run_one(seed: int, consul: str, tidings: str) -> None:
     """Runs as the first process of its namespaces, so all agents end with it."""
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    has_keyless_case = seed % 8 == 0
+    if has_keyless_case:
+        keyless = Cluster(seed, consul, tidings)
+        keyless.origin = Origin.NEW
+        lose_keyless_store(keyless)
     cluster = Cluster(seed, consul, tidings)
+    cluster.exemptions += [Exemption.LOST_STORE] * has_keyless_case
     cluster.create()
     cluster.compare()
     for _ in range(STEPS):

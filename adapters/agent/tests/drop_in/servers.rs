@@ -18,9 +18,9 @@ fn translate(consul: &str, overlay: &str, files: &[&str]) -> Result<Value, Strin
 #[test]
 fn a_server_gets_the_kind_of_store_that_its_data_directory_allows() {
     let (tls, with_key) = (format!("bootstrap = true {AGENT_TLS}"), format!("{ACCEPT} {STORE_KEY}"));
-    let (single, growing, replica) =
-        (["store.log"], ["store.log", "store-may-grow"], ["store.log", "replica.log"]);
-    let cases: [(&str, &str, &[&str], Value); 15] = [
+    let (single, keyless, replica) =
+        (["store.log"], ["store.log", "replica.log", "store-keyless"], ["store.log", "replica.log"]);
+    let cases: [(&str, &str, &[&str], Value); 17] = [
         ("bootstrap = true", "", &[], json!([1, null])),
         ("bootstrap = true", "", &replica, json!([1, null])),
         ("bootstrap = true", "", &single, json!([true, null])),
@@ -31,10 +31,12 @@ fn a_server_gets_the_kind_of_store_that_its_data_directory_allows() {
         ("bootstrap_expect = 2", "", &[], json!([3, null])),
         ("bootstrap_expect = 7", "", &[], json!([5, null])),
         ("bootstrap_expect = 3 read_replica = true", "", &[], json!([false, null])),
-        ("bootstrap = true", "access {}", &[], json!([true, null])),
-        (&tls, ACCEPT, &[], json!([true, null])),
-        (&tls, ACCEPT, &growing, json!([true, null])),
-        (&tls, &with_key, &growing, json!([1, null])),
+        ("bootstrap = true", "access {}", &[], json!([1, null])),
+        ("", "access {}", &keyless, json!([3, false])),
+        (&tls, ACCEPT, &[], json!([1, null])),
+        (&tls, ACCEPT, &single, json!([true, null])),
+        (&tls, ACCEPT, &keyless, json!([1, null])),
+        (&tls, &with_key, &keyless, json!([1, null])),
         (&tls, &with_key, &single, json!([true, null])),
     ];
     for (consul, overlay, files, expected) in cases {

@@ -42,11 +42,6 @@ fn fingerprint(key: &Bytes) -> String {
     STANDARD.encode(digest(&SHA256, key))
 }
 
-/// Whether a key has a size that gossip accepts.
-pub(super) fn is_usable(key: &Bytes) -> bool {
-    matches!(key.len(), 16 | 24 | 32)
-}
-
 impl ConsulMode {
     /// Creates and marks the data directory, and saves the keys with which the agent starts.
     ///
@@ -55,7 +50,7 @@ impl ConsulMode {
     pub(crate) fn prepare(&self, dir: &Path, first_keys: &[Bytes]) -> Result<(), FileError> {
         let path = dir.join(ConsulMode::MARKER);
         // An invalid key is reported later. Saving it would keep a corrected one from taking effect.
-        let seeds = first_keys.first().is_some_and(is_usable) && !dir.join(KEYRING).exists();
+        let seeds = first_keys.first().is_some_and(keys::has_key_size) && !dir.join(KEYRING).exists();
         if !path.exists() || seeds && !Marker::is_from_0_4(dir) {
             let created = DirBuilder::new().recursive(true).mode(0o700).create(dir);
             created.map_err(|error| FileError::new("mkdir", dir, error))?;

@@ -5,7 +5,7 @@ use tidings_replica::{File, VOTERS_MAX};
 
 use super::translator::Translator;
 use crate::config::settings::sections::ConsulServer;
-use crate::store::replicated::files::{GROWTH_MARKER, is_replica_dir};
+use crate::store::replicated::files::{KEYLESS_MARKER, is_replica_dir};
 
 impl Translator<'_> {
     /// How many servers this one needs to create a store. With 0, it creates none.
@@ -19,7 +19,7 @@ impl Translator<'_> {
         self.is_server() && !self.consul.is_on("non_voting_server") && !self.consul.is_on("read_replica")
     }
 
-    fn has_store_in_overlay(&self) -> bool {
+    pub(super) fn has_store_in_overlay(&self) -> bool {
         self.overlay.has("store") || self.overlay.has("store.endpoints")
     }
 
@@ -32,13 +32,17 @@ impl Translator<'_> {
         file.is_some_and(|file| file.len() > 0) && !self.has_replica()
     }
 
+    /// Whether this server could serve a store without any other member.
+    pub(super) fn may_lead_alone(&self) -> bool {
+        self.is_server() && (self.expected_servers() == 1 || self.has_single_store() || self.has_replica())
+    }
+
     /// Sets `store`. A number is the closest fixed size, for `migrate config`. [`server`](Self::server) makes it elastic.
     pub(super) fn store(&mut self) {
         let expected = self.expected_servers();
         if self.is_server() && expected == 0 && !self.is_dev {
             self.ours.set("store_bootstrap", false);
         }
-        let may_convert = self.data_dir().is_some_and(|dir| dir.join(GROWTH_MARKER).exists());
         let store: Result<Value, _> = match expected {
             _ if self.consul.number("bootstrap_expect").is_some_and(|it| it < 0) => {
                 Err("'bootstrap_expect' must not be negative")
@@ -50,7 +54,7 @@ impl Translator<'_> {
                 Err("'bootstrap_expect' cannot be combined with 'bootstrap' or -dev")
             }
             // Operators remove `bootstrap` after the first start.
-            0 | 1 if self.is_dev || self.has_single_store() && !may_convert => Ok(true.into()),
+            0 | 1 if self.is_dev || self.has_single_store() => Ok(true.into()),
             1 => Ok(1.into()),
             0 | 2..5 => Ok(3.into()),
             5.. => Ok(5.into()),
@@ -84,14 +88,13 @@ impl Translator<'_> {
             (0, _) => Some(0),
             _ => server.is_elastic.then_some(expected),
         };
-        server.may_grow = server.is_elastic && expected == 1 && !self.has_single_store();
 
         let needs_key = self.effective("access").is_some() || self.asks_for_agent_tls();
         if server.is_elastic && needs_key && !self.overlay.has("store_key") {
-            if expected <= 1 && self.has_single_store() || expected == 1 && !self.has_replica() {
-                // A single store needs no key. It is converted at the first start that has one.
-                self.ours.set("store", true);
-                (server.is_elastic, server.bootstrap_expect) = (false, None);
+            let was_keyless = self.data_dir().is_some_and(|dir| dir.join(KEYLESS_MARKER).exists());
+            // Any other replica may need to reach other voters.
+            if expected <= 1 && was_keyless || expected == 1 && !self.has_replica() {
+                server.is_keyless = true;
             } else {
                 self.problems.push(
                     "With ACLs or TLS between agents, servers need a key of their own, because any client could otherwise \

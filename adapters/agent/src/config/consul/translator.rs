@@ -5,7 +5,6 @@ use std::path::PathBuf;
 use std::slice;
 
 use serde_json::Value;
-use tidings_replica::File;
 
 use super::data_dir::Directories;
 use super::input::Input;
@@ -132,17 +131,7 @@ impl<'a> Translator<'a> {
 
     /// Whether Consul would have no leader until it has joined other agents.
     pub(super) fn expects_members(&self) -> bool {
-        let has = |file: File| {
-            self.data_dir().is_some_and(|dir| dir.join(file.name()).metadata().is_ok_and(|it| it.len() > 0))
-        };
-        let may_lead = self.consul.is_on("bootstrap")
-            || self.consul.number("bootstrap_expect") == Some(1)
-            || has(File::Store)
-            || has(File::Log);
-        !(self.is_dev
-            || self.overlay.has("store")
-            || self.overlay.has("store.endpoints")
-            || self.is_server() && may_lead)
+        !(self.is_dev || self.has_store_in_overlay() || self.may_lead_alone())
     }
 
     /// In our format, `enable_script_checks` always covers the files too.

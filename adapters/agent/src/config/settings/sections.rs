@@ -128,8 +128,8 @@ pub(crate) struct ConsulServer {
     pub(crate) opposes_bootstrap: bool,
     /// See [`tidings_replica::Advert::is_elastic`].
     pub(crate) is_elastic: bool,
-    /// The start writes [`GROWTH_MARKER`](crate::store::replicated::files::GROWTH_MARKER).
-    pub(crate) may_grow: bool,
+    /// The server lacks a required `store_key`, so its store admits no other replica.
+    pub(crate) is_keyless: bool,
     /// `ports.server`, if it is set.
     pub(crate) port: Option<u16>,
 }

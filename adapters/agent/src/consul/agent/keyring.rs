@@ -14,7 +14,7 @@ use tidings_core::KeyCommand;
 use super::control;
 use crate::access::{Level, Resource};
 use crate::catalog::decode::Fields;
-use crate::config::decode_key;
+use crate::config::{decode_key, has_key_size};
 use crate::consul::api::ConsulApi;
 use crate::operations::{KeyReport, keys};
 use crate::util::go;
@@ -121,7 +121,7 @@ fn read_key(body: &[u8]) -> Result<Bytes, Response> {
     });
     // The decoder's own message could quote the key.
     let key = text.ok().and_then(|text| decode_key(&text).ok());
-    key.filter(|key| matches!(key.len(), 16 | 24 | 32)).ok_or_else(|| {
+    key.filter(has_key_size).ok_or_else(|| {
         Response::bad(
             r#"Bad request: the body must be {"Key": "KEY"}, where KEY is 16, 24 or 32 bytes in base64"#,
         )

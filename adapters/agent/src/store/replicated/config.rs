@@ -15,6 +15,8 @@ pub struct ReplicaConfig {
     pub(crate) bootstrap_expect: Option<u8>,
     /// See [`tidings_replica::Advert::is_elastic`].
     pub(crate) is_elastic: bool,
+    /// A required `store_key` is missing, so the replica gets a random one at each start.
+    pub(crate) is_keyless: bool,
     pub(super) heartbeat: Duration,
     pub(super) seal: Seal,
 }
@@ -27,13 +29,19 @@ impl ReplicaConfig {
             bootstrap,
             bootstrap_expect: None,
             is_elastic: false,
+            is_keyless: false,
             heartbeat,
             seal: Seal::new(key),
         }
     }
 
-    pub(crate) const fn has_key(&self) -> bool {
-        self.seal.has_key()
+    pub(crate) fn set_key(&mut self, key: &[u8]) {
+        self.seal = Seal::new(Some(key));
+    }
+
+    /// Whether any member of the cluster could pose as a spare.
+    pub(crate) const fn admits_any_member(&self) -> bool {
+        !self.seal.has_key() && !self.is_keyless
     }
 
     pub(crate) fn uses_key(&self, key: &[u8]) -> bool {

@@ -22,9 +22,9 @@ use crate::util::{env, unix_time};
 pub(crate) const SET_ASIDE: &str = "set-aside";
 /// Follows the time in the name of a directory whose files have differed from the store. No version deletes such a directory.
 pub(crate) const DIVERGED: &str = "-diverged";
-/// An empty file in a data directory that had no store when a server with Consul's `bootstrap` first used it. A single
-/// store beside this file is converted without the operator's consent.
-pub(crate) const GROWTH_MARKER: &str = "store-may-grow";
+/// An empty file in the data directory of a replica that has never been able to admit another one. Only such a replica
+/// may restart without a required `store_key`.
+pub(crate) const KEYLESS_MARKER: &str = "store-keyless";
 /// Older directories in [`SET_ASIDE`] are deleted, unless they have diverged.
 const SET_ASIDE_MAX: usize = 3;
 /// A large file is synced in steps of this size. One long sync would also stall the syncs of the log.

@@ -7,6 +7,8 @@ use super::{STORE_KEY, converted, problems, single_store, status};
 use crate::daemon::signals::AgentSignal;
 use crate::simulation::harness::{World, secs};
 
+const GOSSIP_KEY: &str = "AAECAwQFBgcICQoLDA0ODw==";
+
 fn server(bootstrap_expect: u8) -> Value {
     json!({"consul": {"server": true, "bootstrap_expect": bootstrap_expect}})
 }
@@ -262,20 +264,50 @@ fn a_single_store_is_converted_only_with_consent() {
     }
 }
 
+/// A server with `bootstrap` that needs a `store_key`, and has none.
+fn keyless_server() -> Value {
+    let mut config = server(1);
+    config["consul"]["verify_outgoing"] = true.into();
+    config["consul"]["encrypt"] = GOSSIP_KEY.into();
+    config["accept_gossip_encryption"] = true.into();
+    config
+}
+
+#[test]
+fn a_server_without_its_key_admits_no_replica_and_creates_no_second_store() {
+    let mut world = World::new(1, None);
+    let host = world.add("server", keyless_server());
+    let other = world.add("other", json!({"consul": {"server": true, "encrypt": GOSSIP_KEY}}));
+    world.start_all();
+    world.run(secs(25));
+    world.set(other, "x", "kept");
+    world.stop(host, AgentSignal::Terminate);
+    world.start(host);
+    world.run(secs(20));
+    assert_eq!((world.value(other, "x"), has_replica(&world, other)), ("kept".to_owned(), false));
+
+    world.wipe(host);
+    world.isolate(&[host]);
+    world.start(host);
+    world.run(secs(30));
+    assert_eq!(world.put(host, "/v1/kv/x", "lost").status, 500);
+    world.heal();
+    world.run(secs(60));
+    assert!(world.value(other, "x").contains("its old data directory"));
+    assert_eq!((stores_created(&world), has_replica(&world, host)), (1, false));
+}
+
 #[test]
 fn a_new_store_that_lacks_its_key_serves_alone_and_grows_once_it_has_the_key() {
     let mut world = World::new(1, None);
-    let mut config = server(1);
-    config["consul"]["verify_outgoing"] = true.into();
-    config["consul"]["encrypt"] = "AAECAwQFBgcICQoLDA0ODw==".into();
-    config["accept_gossip_encryption"] = true.into();
+    let mut config = keyless_server();
     let first = world.launch("first", config.clone());
     world.set(first, "x", "kept");
     config["store_key"] = STORE_KEY.into();
     config["consul"]["bootstrap_expect"] = 0.into();
     let [second, _] = ["second", "third"].map(|name| world.launch(name, config.clone()));
     world.run(secs(20));
-    assert_eq!(autopilot(&mut world, second), (true, 0, 1));
+    assert_eq!(autopilot(&mut world, second), (false, 0, 1));
 
     world.stop(first, AgentSignal::Terminate);
     world.hosts[first].config = config;
