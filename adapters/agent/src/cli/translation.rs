@@ -51,5 +51,5 @@ pub(super) fn validate(words: &[OsString]) -> u8 {
             None => arguments.extend(["-config-file".into(), word]),
         }
     }
-    crate::start::run(&arguments)
+    crate::start::validate(&arguments)
 }

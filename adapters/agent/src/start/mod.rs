@@ -13,6 +13,7 @@ use std::time::Duration;
 use tidings_core::CommandError;
 use tidings_tokio::Error;
 
+use self::check::Scope;
 use self::supervisor::PidFile;
 use crate::catalog::join_state::JoinMethod;
 use crate::config::{
@@ -36,6 +37,15 @@ const FLAGS_HINT: &str = "Run `tidings agent -help` to list the flags";
 /// Runs `tidings agent` with these arguments, and returns the exit status.
 #[must_use]
 pub fn run(words: &[OsString]) -> u8 {
+    run_scoped(words, Scope::Start)
+}
+
+/// Runs `consul validate`, whose arguments have been translated to those of `-check-config`.
+pub(crate) fn validate(words: &[OsString]) -> u8 {
+    run_scoped(words, Scope::Configuration)
+}
+
+fn run_scoped(words: &[OsString], scope: Scope) -> u8 {
     let outputs = Console::start(std::io::stdout())
         .and_then(|out| Ok(Outputs { out, errors: Console::start(std::io::stderr())? }));
     let outputs = match outputs {
@@ -45,7 +55,7 @@ pub fn run(words: &[OsString]) -> u8 {
             return 1;
         }
     };
-    let status = run_with(words, &outputs);
+    let status = run_with(words, scope, &outputs);
     outputs.errors.finish(LAST_OUTPUT);
     outputs.out.finish(LAST_OUTPUT);
     status
@@ -56,7 +66,7 @@ pub(crate) fn is_named_consul() -> bool {
     std::env::args_os().next().is_some_and(|program| std::path::Path::new(&program).ends_with("consul"))
 }
 
-fn run_with(words: &[OsString], outputs: &Outputs) -> u8 {
+fn run_with(words: &[OsString], scope: Scope, outputs: &Outputs) -> u8 {
     let lossy = || words.iter().map(|word| word.to_string_lossy());
     let log_format = LogFormatArguments::scan(lossy());
     if log_format.has_json_flag() {
@@ -83,7 +93,7 @@ fn run_with(words: &[OsString], outputs: &Outputs) -> u8 {
         }
     };
     if flags.is_check() {
-        return check::run(&flags, outputs);
+        return check::run(&flags, scope, outputs);
     }
     let settings = match flags.read() {
         Ok(settings) => settings,

@@ -172,13 +172,21 @@ fn clear(path: &Path) -> io::Result<()> {
         }
         Ok(_) => {}
     }
+    if has_listener(path)? { Err(Errno::EADDRINUSE.into()) } else { fs::remove_file(path) }
+}
+
+/// Whether a process listens on a socket file.
+///
+/// # Errors
+/// The file is missing or inaccessible.
+pub(crate) fn has_listener(path: &Path) -> io::Result<bool> {
     let socket = Socket::new(Domain::UNIX, Type::STREAM, None)?;
     // A listener that never accepts must not block the start.
     socket.set_nonblocking(true)?;
     match socket.connect(&SockAddr::unix(path)?) {
-        Err(error) if error.kind() == ErrorKind::ConnectionRefused => fs::remove_file(path),
-        Err(error) if error.kind() == ErrorKind::PermissionDenied => Err(error),
-        _ => Err(Errno::EADDRINUSE.into()),
+        Err(error) if error.kind() == ErrorKind::ConnectionRefused => Ok(false),
+        Err(error) if matches!(error.kind(), ErrorKind::PermissionDenied | ErrorKind::NotFound) => Err(error),
+        _ => Ok(true),
     }
 }
 

@@ -156,8 +156,7 @@ fn the_name_alone_does_not_change_a_setup_with_our_settings() {
         ("-data-dir=translated", true),
         ("-data-dir=old -config-file=theirs.hcl", true),
     ] {
-        let printed =
-            site.run(&format!("consul agent -check-config -bind=127.0.0.1 -protocol=4 {flags}")).unwrap();
+        let printed = site.run(&format!("consul validate -bind=127.0.0.1 -protocol=4 {flags}")).unwrap();
         assert_eq!(printed.contains("no effect in Tidings: protocol"), is_translated, "{flags}: {printed}");
     }
 }
@@ -171,9 +170,8 @@ fn a_directory_that_0_4_0_translated_stays_translated_and_keeps_its_keyring() {
     copy_stored("translated", &site.0.path().join(a.to_string()));
     copy_stored("other", &site.0.path().join("untranslated"));
     for (dir, is_translated) in [(a.to_string(), true), ("untranslated".to_owned(), false)] {
-        let printed = site
-            .run(&format!("consul agent -check-config -bind=127.0.0.1 -protocol=4 -data-dir={dir}"))
-            .unwrap();
+        let printed =
+            site.run(&format!("consul validate -bind=127.0.0.1 -protocol=4 -data-dir={dir}")).unwrap();
         assert_eq!(printed.contains("no effect in Tidings: protocol"), is_translated, "{dir}: {printed}");
     }
 

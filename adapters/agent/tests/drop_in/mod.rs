@@ -1,6 +1,7 @@
 //! Replacing Consul: its configuration, the features that its setups need, and the migration.
 
 mod api;
+mod check;
 mod configuration;
 mod failing_handlers;
 mod huge_pages;

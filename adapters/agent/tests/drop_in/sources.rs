@@ -134,8 +134,7 @@ fn harmless_input_is_accepted_with_a_warning() {
         ),
     ] {
         site.write("a.json", text);
-        let printed =
-            site.run("consul agent -consul -check-config -data-dir=d -bind=127.0.0.1 -config-file=a.json");
+        let printed = site.run("consul validate -consul -data-dir=d -bind=127.0.0.1 a.json");
         assert!(printed.as_ref().is_ok_and(|it| it.contains(warning)), "{text}: {printed:?}");
     }
     let script = r#"check { name = "c" args = ["true"] interval = "1s" }"#;
@@ -183,22 +182,6 @@ fn a_client_serves_no_lookups_until_it_has_joined() {
         until("the server is listed", || {
             call(ip, "GET", "health/service/consul").text().contains("\"Port\":8300")
         });
-    }
-}
-
-#[test]
-fn a_check_names_what_it_has_not_checked() {
-    if !many_ips_or_skip() {
-        return;
-    }
-    let (site, ip) = (Site::new(), own_ip());
-    let _consul = std::net::TcpListener::bind((ip, 8500)).unwrap();
-    let printed =
-        site.run(&format!("consul agent -check-config -data-dir=d -bind={ip} -client={ip} 2>&1")).unwrap();
-    for text in
-        ["no configuration file was read", &format!("another program listens on {ip}:8500"), "Not checked: "]
-    {
-        assert!(printed.contains(text), "{printed}");
     }
 }
 

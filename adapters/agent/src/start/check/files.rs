@@ -3,7 +3,7 @@
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::FileTypeExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use nix::errno::Errno;
 use nix::unistd::{AccessFlags, access};
@@ -67,10 +67,12 @@ fn check_snapshot(config: &AgentConfig, found: &mut Findings) {
                 found.add(&DataError::NoSnapshot(path.clone()), None);
             } else if restored.ignored > 0 {
                 let ignored = restored.ignored;
-                found.add(
-                    &format!("{}: the file is damaged (invalid lines: {ignored})", path.display()),
-                    None,
-                );
+                let damage = format!("{}: the file is damaged (invalid lines: {ignored})", path.display());
+                // The agent skips those lines. Outside Consul mode, scripts may rely on the exit status.
+                match config.registry.consul.is_on {
+                    true => found.warn(&format!("Warning: {damage}")),
+                    false => found.add(&damage, None),
+                }
             }
         }
         Err(error) if error.kind() == ErrorKind::NotFound => {}
@@ -129,10 +131,16 @@ fn check_data(config: &AgentConfig, found: &mut Findings) {
     }
 }
 
-fn check_sockets(config: &AgentConfig, found: &mut Findings) {
+/// The socket files that the agent listens on.
+pub(super) fn socket_paths(config: &AgentConfig) -> Vec<PathBuf> {
     let http = config.registry.http_endpoints();
-    for path in socket_path(&config.rpc_addr).into_iter().chain(http.iter().filter_map(Endpoint::socket_path))
-    {
+    let paths =
+        socket_path(&config.rpc_addr).into_iter().chain(http.iter().filter_map(Endpoint::socket_path));
+    paths.map(Path::to_owned).collect()
+}
+
+fn check_sockets(config: &AgentConfig, found: &mut Findings) {
+    for path in &socket_paths(config) {
         let problem = if !path.is_absolute() {
             "the path must be absolute, as in unix:///run/tidings.sock"
         } else if socket2::SockAddr::unix(path).is_err() {

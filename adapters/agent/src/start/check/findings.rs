@@ -11,6 +11,7 @@ pub(super) struct Findings {
     pub(super) warnings: Vec<String>,
     /// Errors that would prevent a start or lose data, each with its hint.
     pub(super) problems: Vec<(String, Option<String>)>,
+    pub(super) has_checked_ports: bool,
 }
 
 impl Findings {

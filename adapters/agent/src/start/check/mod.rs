@@ -1,8 +1,9 @@
-//! `-check-config`: reports every configuration problem that can be found without listening, connecting or writing.
+//! `-check-config`: reports every configuration problem that can be found without serving, joining or writing.
 
 mod files;
 mod findings;
 mod network;
+mod ports;
 mod user;
 
 use self::findings::Findings;
@@ -19,10 +20,19 @@ const PROBLEMS_MAX: usize = 100;
 /// The same for a problem that recurs: a long list loses one entry a round until the wrong one is gone.
 const ROUNDS_MAX: usize = 2 * PROBLEMS_MAX;
 
+/// What a check in Consul mode covers. In other modes it covers only the configuration.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Scope {
+    /// What may change before the start does not count, such as a port in use.
+    Configuration,
+    /// Whether the agent could start now.
+    Start,
+}
+
 /// Prints the problems, and returns the exit status.
-pub(super) fn run(flags: &Flags, outputs: &Outputs) -> u8 {
+pub(super) fn run(flags: &Flags, scope: Scope, outputs: &Outputs) -> u8 {
     let out = &outputs.out;
-    let Findings { warnings, problems } = examine(flags);
+    let Findings { warnings, problems, has_checked_ports } = examine(flags, scope);
     for warning in &warnings {
         out.warning(warning);
     }
@@ -36,14 +46,13 @@ pub(super) fn run(flags: &Flags, outputs: &Outputs) -> u8 {
     }
     if problems.is_empty() {
         out.flush(LAST_OUTPUT);
-        outputs
-            .errors
-            .plain("Not checked: whether the ports will be free, and whether the addresses to join respond");
+        let ports = if has_checked_ports { "" } else { "whether the ports will be free, and " };
+        outputs.errors.plain(&format!("Not checked: {ports}whether the addresses to join respond"));
     }
     u8::from(!problems.is_empty())
 }
 
-fn examine(flags: &Flags) -> Findings {
+fn examine(flags: &Flags, scope: Scope) -> Findings {
     let mut found = Findings::default();
     let (mut settings, unread) = flags.read_all();
     unread.iter().for_each(|error| found.add_setting(error));
@@ -61,9 +70,12 @@ fn examine(flags: &Flags) -> Findings {
         found.add_setting(&error);
     }
     check_gateway(&config, &mut found);
-    // Only a warning, because a supervisor may create the directory just before it starts the agent.
-    if let Err(error) = PidFile::check(&settings) {
-        found.warn(&format!("Warning: {error}"));
+    let predicts_start = scope == Scope::Start && config.registry.consul.is_on;
+    match PidFile::check(&settings) {
+        Ok(()) => {}
+        Err(error) if predicts_start => found.add(&error, error.hint()),
+        // A supervisor may create the directory just before it starts the agent.
+        Err(error) => found.warn(&format!("Warning: {error}")),
     }
     if let Ok(Some(Err(error))) = settings.log_file_config().map(|file| file.map(|it| it.check())) {
         found.warn(&format!("Warning: cannot write to 'log_file': {error}"));
@@ -73,6 +85,9 @@ fn examine(flags: &Flags) -> Findings {
     }
     check_definitions(&config, &mut found);
     network::check_listeners(&config, &mut found);
+    if predicts_start {
+        ports::check(&config, &mut found);
+    }
     network::check_privileged_ports(&config, &mut found);
     network::check_peers(&settings, &config, &mut found);
     network::check_probes(&config, &mut found);

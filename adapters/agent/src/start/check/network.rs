@@ -11,26 +11,16 @@ use tidings_core::registry::check::{Action, Probe};
 use super::findings::Findings;
 use crate::catalog::base_action;
 use crate::checks::http;
-use crate::config::{AgentConfig, ConsulMode, SeedHost, Settings, resolve_with_port, seed_host};
+use crate::config::{AgentConfig, SeedHost, Settings, resolve_with_port, seed_host};
 use crate::start::address::{self, IpVersions};
 use crate::start::{Interface, StartError, check_start_join};
 use crate::util::errors::reason;
 use crate::util::listen::{self, overlap};
 
-/// Checks the addresses of the servers, but not that their ports are free: the agent being replaced may still hold them.
+/// Checks the addresses of the servers, but not that their ports are free.
 pub(super) fn check_listeners(config: &AgentConfig, found: &mut Findings) {
     let listeners = listeners(config, found);
-    // Before the first start in Consul mode, it is probably Consul that has a port, and it may be meant to keep it.
-    let registry = &config.registry;
-    let is_first_start = registry.consul.is_on
-        && registry.data_dir.as_ref().is_some_and(|dir| !dir.join(ConsulMode::MARKER).exists());
     for (index, &(key, addr)) in listeners.iter().enumerate() {
-        if is_first_start && bind_error(addr) == Some(ErrorKind::AddrInUse) {
-            found.warn(&format!(
-                "Warning: another program listens on {addr}, so the agent cannot start now. To run next to Consul, set \
-                 '{key}' in the overlay"
-            ));
-        }
         if is_foreign(addr) {
             found.add(&format!("'{key}' is {addr}, but {} is not an address of this host", addr.ip()), None);
         }
@@ -75,7 +65,7 @@ pub(super) fn check_privileged_ports(config: &AgentConfig, found: &mut Findings)
 }
 
 /// The TCP addresses that the agent listens on, by configuration key. Each UDP server has the same address for TCP.
-fn listeners(config: &AgentConfig, found: &mut Findings) -> Vec<(&'static str, SocketAddr)> {
+pub(super) fn listeners(config: &AgentConfig, found: &mut Findings) -> Vec<(&'static str, SocketAddr)> {
     let (rpc, registry) = (config.rpc_addr.as_str(), &config.registry);
     let rpc = (!listen::is_off(rpc) && socket_path(rpc).is_none()).then(|| listen::look_up(rpc));
     let rpc = rpc.and_then(|addr| found.add_if_failed(addr.map_err(StartError::listen(Interface::Rpc))));
@@ -94,7 +84,7 @@ fn is_foreign(addr: SocketAddr) -> bool {
 }
 
 /// The socket never listens, so it keeps no other program from binding the address.
-fn bind_error(addr: SocketAddr) -> Option<ErrorKind> {
+pub(super) fn bind_error(addr: SocketAddr) -> Option<ErrorKind> {
     let socket = Socket::new(Domain::for_address(addr), Type::STREAM, None);
     socket
         .and_then(|it| it.set_reuse_address(true).and_then(|()| it.bind(&addr.into())))
