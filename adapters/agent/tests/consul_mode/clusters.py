@@ -435,6 +435,9 @@ def lose_keyless_store(cluster: Cluster) -> None:
     client = cluster.new_node(acl)
     server = cluster.new_node({"server": True, "bootstrap": True, **acl})
     cluster.may_have_store = True
+    access = {"policy": {"keys": {"key_prefix": {"": {"policy": "write"}}}}, "token": {"anonymous": {"policies": ["keys"]}}}
+    Path("overlay.json").write_text(json.dumps({"access": access}))
+    cluster.tidings.command.append("-consul-overlay=overlay.json")
     for side in cluster.consul, cluster.tidings:
         side.start(server, [client])
         side.start(client, [server])
