@@ -41,7 +41,8 @@ pub enum Command {
     /// [`Event::SeedsTried`](crate::Event::SeedsTried) after each pass over the addresses.
     Seek(Seeds),
     /// Leave the cluster gracefully. The node replies once it has announced its departure, or the announcement has
-    /// timed out.
+    /// timed out, and a peer has confirmed that it has all of this node's properties and services. Without that
+    /// confirmation, the node leaves anyway and replies with [`CommandError::LeaveUnconfirmed`].
     Leave,
     /// Announce that this node is about to restart, so that members wait at least
     /// [`Suspicion::restart`](crate::config::Suspicion::restart) before declaring it failed. The node replies once the
@@ -387,7 +388,7 @@ pub enum CommandError {
     #[error("no other member responded; this node only reached itself{}", others(.0))]
     OnlyItself(Vec<JoinFailure>),
     /// The join succeeded, but a live member already has this node's name. By default, the cluster then votes on which
-    /// of the two nodes keeps the name.
+    /// of the two nodes keeps the name. The loser rejects later commands with this error too.
     #[error("another live member is already named '{name}': give each node a unique name")]
     NameTaken {
         /// The name that both nodes use.
@@ -396,10 +397,10 @@ pub enum CommandError {
         contacted: usize,
     },
     /// The node cannot join because it has left or is leaving.
-    #[error("Serf can't Join after Leave or Shutdown")]
+    #[error("this node has left the cluster and cannot join again; start a new node instead")]
     JoinAfterLeave,
-    /// The node has left, so no member would receive the event or query.
-    #[error("the node has left the cluster and can no longer send events or queries")]
+    /// The node has left, so no member would receive the event, query or write.
+    #[error("the node has left the cluster and can no longer send events or queries, or publish changes")]
     SendAfterLeave,
     /// The join was not started, because this node already has 64 joins in progress.
     #[error("too many joins in progress; wait for one to finish")]
@@ -471,6 +472,12 @@ pub enum CommandError {
     /// A gossip key operation did not succeed on every member. Members where it succeeded keep the change.
     #[error("{}", .0.failure().unwrap_or_else(|| "no failure".to_owned()))]
     Keys(Box<KeyReport>),
+    /// The node has left, but no other member confirmed in time that it has the node's last writes, or responded to a
+    /// join that was in progress.
+    #[error(
+        "this node has left, but no other member confirmed it. The others may lack its last writes or list it as failed"
+    )]
+    LeaveUnconfirmed,
 }
 
 /// Lists the failures at the other addresses.

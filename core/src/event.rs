@@ -51,7 +51,8 @@ pub enum Event {
     /// they have for that name. No more than half of the responses gave this node's address.
     ///
     /// Shut this node down without sending [`Command::Leave`](crate::Command::Leave). If this node keeps running, it
-    /// does not publish its services and properties while the other node holds the name.
+    /// owns no keys and publishes nothing while the other node holds the name. Its writes, events and queries fail with
+    /// [`CommandError::NameTaken`](crate::CommandError::NameTaken), and its requests are rejected.
     NameLost {
         /// Number of members that responded that the conflicting name belongs to this node's address.
         matching: usize,

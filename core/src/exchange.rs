@@ -47,8 +47,12 @@ impl Node {
     /// Sends the first message on a stream that this node dialled.
     fn on_connected(&mut self, id: StreamId) {
         let Some(stream) = self.swim.streams.current(id) else { return };
+        stream.is_connected = true;
         match &stream.purpose {
             Purpose::Accepted => {}
+            purpose if self.swim.leaving && purpose.join().is_some() => {
+                self.swim.stream_failed(&mut self.cx, id, "this node has left");
+            }
             Purpose::Ping { seq, node } => {
                 let (seq, mut message) = (*seq, Vec::new());
                 let me = self.swim.me.clone();

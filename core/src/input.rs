@@ -64,8 +64,7 @@ pub enum Input<'a> {
         /// `Ok` if the data is durable, or an error message.
         result: Result<(), String>,
     },
-    /// The wall-clock time since the Unix epoch, in reply to [`Output::ReadClock`](crate::Output::ReadClock). No
-    /// protocol decision depends on it.
+    /// The wall-clock time since the Unix epoch, in reply to [`Output::ReadClock`](crate::Output::ReadClock).
     Clock(Duration),
     /// Problems that the driver has found with the host's network addresses. [`Command::Examine`] uses them to explain
     /// connectivity failures. This input is optional. Pass it along with [`Input::Clock`] when the node outputs

@@ -76,7 +76,8 @@ pub enum Output {
         news: RequestEvent,
     },
     /// Read the wall clock and pass the time to the node as [`Input::Clock`](crate::Input::Clock). Cluster diagnostics
-    /// use it to detect clock skew between members. A driver without a wall clock may ignore this output.
+    /// use it to detect clock skew between members, and a member with expiring properties to detect that its host was
+    /// suspended. A driver without a wall clock may ignore this output.
     ReadClock,
     /// A protocol decision and its cause, for debugging. Emitted only if [`Config::trace`](crate::Config::trace) is
     /// set.

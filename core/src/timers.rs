@@ -113,6 +113,14 @@ pub(crate) enum Key {
     Removals,
     /// A leaving member should have left by now.
     StuckLeaving(Arc<str>),
+    /// This node sends its leave intent once more.
+    RepeatLeave,
+    /// This leaving node looks for more peers to take its records.
+    Handover,
+    /// No cluster has found this node, which is its own only seed.
+    FirstMember,
+    /// An outgoing request times out before its turn has come.
+    WaitingRequest(u64),
     /// A health check is due.
     Check(u64),
     /// A check's new output is gossiped.
@@ -223,6 +231,10 @@ impl Timers {
         self.indexes.insert(key.clone(), index);
         self.heap.push(Entry { at, order, key });
         self.sift_up(index);
+    }
+
+    pub(crate) fn get(&self, key: &Key) -> Option<Time> {
+        self.indexes.get(key).map(|index| self.heap[*index].at)
     }
 
     pub(crate) fn is_set(&self, key: &Key) -> bool {

@@ -27,6 +27,8 @@ pub struct View {
     census: VersionCounts,
     hash_seed: u64,
     local: Arc<str>,
+    /// Another live member holds the local name.
+    pub(crate) is_duplicate: bool,
 }
 
 impl View {
@@ -40,6 +42,7 @@ impl View {
             census: VersionCounts::default(),
             hash_seed,
             local,
+            is_duplicate: false,
         }
     }
 
@@ -107,6 +110,8 @@ impl View {
     /// A failed member remains the owner, because it may still be running behind a network partition. To reassign its
     /// keys, [remove](crate::Command::Remove) the member. Tidings does not move any data when a key gets a new owner.
     ///
+    /// A node whose name belongs to another live member owns nothing. It gets `None` for that member's keys.
+    ///
     /// ```
     /// # use tidings_core::{Config, Node, Time};
     /// let mut config = Config::lan("a", "10.0.0.1:7946".parse()?);
@@ -126,6 +131,7 @@ impl View {
             }
         }
         best.map(|ranked| ranked.member)
+            .filter(|owner| !(self.is_duplicate && owner.name() == self.local_name()))
     }
 
     fn ranks(&self, key: &[u8]) -> impl Iterator<Item = Ranked<'_>> + use<'_> {
@@ -145,7 +151,14 @@ impl View {
     /// Views with equal members can still return `false`.
     #[must_use]
     pub fn same(&self, other: &View) -> bool {
-        self.members.same(&other.members)
+        self.members.same(&other.members) && self.is_duplicate == other.is_duplicate
+    }
+
+    /// Whether another live member holds the local name.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn is_duplicate(&self) -> bool {
+        self.is_duplicate
     }
 
     /// How many members are alive or suspect and take part in ring gossip.
@@ -172,7 +185,7 @@ impl View {
 
     /// The same members as `local` sees them; shares their memory.
     pub(crate) fn seen_by(&self, local: Arc<str>) -> View {
-        View { local, ..self.clone() }
+        View { local, is_duplicate: false, ..self.clone() }
     }
 
     /// The hash that a [`Member`] of this name must have in this view.

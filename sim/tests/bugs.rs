@@ -12,6 +12,8 @@ use tidings_sim::Script;
 use tidings_sim::run::{run, run_for};
 use tidings_sim::shrink::shrink;
 
+use crate::protocol::lifecycle;
+
 /// Seeds in which a bug must show.
 const SEEDS: u64 = 100;
 
@@ -52,6 +54,20 @@ struct Found {
 /// Runs seed after seed until an invariant sees the bug; the same seed must hold without it.
 fn find(bug: Bug, invariant: &'static str) -> Result<Found, String> {
     let wall = Instant::now();
+    if let Some((_, scenario)) = lifecycle::SCENARIOS.iter().find(|(shown, _)| *shown == bug) {
+        let run = |seed| Some((seed, scenario(&mut lifecycle::start(seed, Some(bug)), seed).err()?));
+        return match (0..SEEDS).find_map(run) {
+            Some((seed, found)) if found.invariant == invariant => Ok(Found {
+                bug,
+                invariant,
+                script: "lifecycle",
+                seed,
+                what: found.what,
+                took: wall.elapsed(),
+            }),
+            other => Err(format!("{bug:?}: expected a violation of {invariant}, but found {other:?}")),
+        };
+    }
     let name = suited(bug, invariant);
     let mut healthy = script(name);
     if matches!((bug, invariant), (Bug::TellsForEver, _) | (Bug::DoublesLimits, "L7 bounded memory")) {

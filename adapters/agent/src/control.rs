@@ -254,7 +254,14 @@ impl Control {
     pub(crate) async fn leave_at_once(&self) -> Result<(), Error> {
         self.0.log.info("agent", format_args!("requesting graceful leave from Serf"));
         self.0.store.leave().await;
-        self.0.node.leave().await
+        match self.0.node.leave().await {
+            // The agent has left and must exit. As in Serf, unreachable peers do not make that fail.
+            Err(error @ Error::Command(CommandError::LeaveUnconfirmed)) => {
+                self.0.log.warn("agent", format_args!("{error}"));
+                Ok(())
+            }
+            result => result,
+        }
     }
 
     /// Marks a failed member as left. As in Serf, an unknown member is not an error.

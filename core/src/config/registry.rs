@@ -15,11 +15,15 @@ pub struct Registry {
     /// Whether to run the service registry, default off. The registry is replicated among the members that enable it.
     /// These members recognize each other by a three-byte marker that each one gossips with its tags.
     pub enabled: bool,
-    /// A number that distinguishes this run of the node from earlier runs, default 0. It must increase at each restart.
+    /// A number that distinguishes this run of the node from earlier runs, default 0. It should increase at each
+    /// restart. If it does not, the node takes a higher one when it finds the records of its earlier run at a peer.
     ///
     /// Use the start time in milliseconds since the Unix epoch. The node can then work out how long it was down, and
-    /// count that time against the TTLs of its health checks. `tidings-tokio` replaces 0 with the start time.
+    /// count that time against the TTLs of its health checks. `tidings-tokio` replaces 0 with the start time,
+    /// and does so again if you start a node from a copy of that configuration.
     pub generation: u64,
+    /// The generation that a driver has assigned, or 0.
+    assigned_generation: u64,
     /// The host's uptime in seconds when this node started, or `u32::MAX` (default) if unknown. The node uses it to
     /// detect a reboot. After a reboot, health checks restored from disk are critical until they run again, however
     /// short the downtime was.
@@ -56,11 +60,27 @@ pub struct Registry {
     pub output_interval: Duration,
 }
 
+impl Registry {
+    /// Sets the generation of one run. For drivers, which have a new one for each run.
+    #[doc(hidden)]
+    pub const fn assign_generation(&mut self, generation: u64) {
+        (self.generation, self.assigned_generation) = (generation, generation);
+    }
+
+    /// Whether the generation comes from a driver, and not from the program.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn has_assigned_generation(&self) -> bool {
+        self.generation != 0 && self.generation == self.assigned_generation
+    }
+}
+
 impl Default for Registry {
     fn default() -> Self {
         Registry {
             enabled: false,
             generation: 0,
+            assigned_generation: 0,
             host_uptime_secs: u32::MAX,
             durable: false,
             node: None,

@@ -9,7 +9,8 @@ pub struct Requests {
     /// registry](super::Registry::enabled).
     pub enabled: bool,
     /// Maximum number of requests in progress, default 1024. Incoming and outgoing requests are counted separately.
-    /// Requests above the limit are rejected.
+    /// Above this limit or `per_member_max`, a request with a [total timeout](crate::RequestCommand::Send) waits for its
+    /// turn, and any other is rejected. At most four times `open_max` requests wait, with 64 MiB in all.
     pub open_max: u16,
     /// Maximum number of open requests to or from a single member, default 256.
     pub per_member_max: u16,

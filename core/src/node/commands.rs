@@ -5,8 +5,9 @@ use alloc::sync::Arc;
 use crate::command::{Command, CommandError, Reply, Token};
 use crate::context::{Context, reply};
 use crate::node::Node;
-use crate::registry::command::RegistryError;
+use crate::registry::command::{RegistryCommand, RegistryError};
 use crate::requests::RequestError;
+use crate::serf::Leaving;
 use crate::swim::joining::join_table::JoinRequest;
 use crate::swim::spreading::gossip::Class;
 use crate::timers::Key;
@@ -14,26 +15,24 @@ use crate::trace::Cause;
 
 impl Node {
     pub(super) fn on_command(&mut self, token: Token, command: Command) {
+        self.cx.cause = Cause::Command;
+        if let Err(error) = self.admit(&command) {
+            return reply(&mut self.cx, token, Err(error));
+        }
         let Node { cx, config, swim, serf, registry, requests, deferred, .. } = self;
-        cx.cause = Cause::Command;
         let result = match command {
             Command::Join { addresses, replay } => {
-                if serf.leaving.is_leaving() {
-                    Err(CommandError::JoinAfterLeave)
-                } else {
-                    let request = JoinRequest::join(token, replay);
-                    return or_reply(cx, token, |cx| swim.join(cx, request, &addresses));
-                }
+                return or_reply(cx, token, |cx| swim.join(cx, JoinRequest::join(token, replay), &addresses));
             }
             Command::Rejoin { addresses } => {
                 return or_reply(cx, token, |cx| swim.join(cx, JoinRequest::rejoin(token), &addresses));
             }
-            Command::Seek(_) if serf.leaving.is_leaving() => Err(CommandError::JoinAfterLeave),
             Command::Seek(seeds) => {
+                cx.timers.cancel(&Key::FirstMember);
                 swim.set_seeds(cx, seeds);
                 Ok(Reply::Done)
             }
-            Command::Leave => return serf.leave(cx, swim, token),
+            Command::Leave => return self.leave(token),
             Command::AnnounceRestart => {
                 swim.announce_restart(cx);
                 if cx.timers.is_set(&Key::Heartbeat) {
@@ -48,9 +47,6 @@ impl Node {
                 return serf.send_tracked_event(cx, swim, token, (&name, &payload, coalesce), within);
             }
             Command::Examine => return serf.examine(cx, swim, token),
-            Command::UserEvent { .. } | Command::Query(_) if serf.leaving.has_left() => {
-                Err(CommandError::SendAfterLeave)
-            }
             Command::UserEvent { name, payload, coalesce } => {
                 match serf.issue_event(cx, swim, &name, &payload, coalesce) {
                     Ok(_) => return deferred.until_sent(cx, swim, token, &[Class::Event, Class::Query]),
@@ -96,6 +92,40 @@ impl Node {
             },
         };
         reply(cx, token, result);
+    }
+
+    /// Rejects a command that cannot reach the cluster, because the node has left it or has lost its name.
+    fn admit(&self, command: &Command) -> Result<(), CommandError> {
+        let leaving = self.serf.leaving;
+        match command {
+            Command::Join { .. } | Command::Rejoin { .. } | Command::Seek(_) if leaving != Leaving::No => {
+                Err(CommandError::JoinAfterLeave)
+            }
+            _ if leaving.has_left() && publishes(command) => Err(CommandError::SendAfterLeave),
+            // An alive message would undo the leave.
+            Command::UpdateTags { .. } if self.swim.leaving => Err(CommandError::SendAfterLeave),
+            _ if self.swim.own_name.is_lost() && publishes(command) => {
+                Err(CommandError::NameTaken { name: self.config.name.clone(), contacted: 0 })
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Whether a command is useless unless it reaches other members. A deregistration also matters for the next start.
+fn publishes(command: &Command) -> bool {
+    match command {
+        Command::Registry(command) => matches!(
+            **command,
+            RegistryCommand::Register { .. } | RegistryCommand::RegisterCheck(_) | RegistryCommand::Write(_)
+        ),
+        Command::UserEvent { .. }
+        | Command::Announce { .. }
+        | Command::Query(_)
+        | Command::UpdateTags { .. }
+        | Command::SetProperty { .. }
+        | Command::SetPropertyWithTtl { .. } => true,
+        _ => false,
     }
 }
 

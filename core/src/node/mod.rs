@@ -1,6 +1,8 @@
 //! The node: dispatches each input to its layer, and owns the output queue and the deadline.
 
 mod commands;
+mod leave;
+mod notices;
 mod registry;
 
 use alloc::boxed::Box;
@@ -8,9 +10,9 @@ use alloc::sync::Arc;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use crate::command::{Command, CommandError, Reply};
+use crate::command::Command;
 use crate::config::Config;
-use crate::context::{Context, reply};
+use crate::context::Context;
 use crate::deferred::Deferred;
 use crate::error::{ConfigError, Misuse};
 use crate::input::{Input, StreamEvent, WriteId};
@@ -22,10 +24,9 @@ use crate::serf::Serf;
 use crate::serf::coordinates::coordinate::Coordinate;
 use crate::serf::restart::restore::Restored;
 use crate::state_cache::StateCache;
-use crate::swim::joining::join_table::JoinOutcome;
+use crate::swim::Swim;
 use crate::swim::spreading::gossip::Class;
 use crate::swim::table::member::Status;
-use crate::swim::{Notice, Swim};
 use crate::time::Time;
 use crate::timers::{Due, Key, Tick};
 use crate::trace::Cause;
@@ -156,7 +157,10 @@ impl Node {
                     (WriteId::Registrations(_), None) => {}
                 }
             }
-            Input::Clock(time) => self.swim.on_clock(&self.cx, time),
+            Input::Clock(time) => {
+                self.swim.on_clock(&self.cx, time);
+                self.registry.iter_mut().for_each(|it| it.on_clock(&self.cx, time));
+            }
             Input::Network(network) => {
                 self.swim.diagnostic_probe.iter_mut().for_each(|it| it.network = network)
             }
@@ -167,7 +171,17 @@ impl Node {
             }
         }
         self.deliver_notices();
-        if self.cx.timers.is_due(now) {
+        loop {
+            if self.serf.leaving.is_in_progress() {
+                self.advance_leave();
+                self.deliver_notices();
+            }
+            if let Some(requests) = &mut self.requests {
+                requests.start_waiting(&mut self.cx, &mut self.swim);
+            }
+            if !self.cx.timers.is_due(now) {
+                break;
+            }
             self.run_due();
         }
         if !self.deferred.is_empty() {
@@ -266,6 +280,13 @@ impl Node {
             encrypted: !swim.packets.keyring().is_empty(),
             coordinate_resets: serf.coordinates.as_ref().map(|client| client.resets()),
         }
+    }
+
+    /// Whether the application has given a response that is not completely sent. A driver waits for it before it stops.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_responding(&self) -> bool {
+        self.requests.as_ref().is_some_and(|it| it.is_responding()) || self.serf.is_responding()
     }
 
     /// Returns the address peers reach this node at.
@@ -371,6 +392,10 @@ impl Node {
             Key::Wait(waiter) => serf.on_broadcast_done(cx, swim, waiter, false),
             Key::Removals => serf.on_removals(cx, swim),
             Key::StuckLeaving(name) => serf.on_stuck_leaving(cx, swim, &name),
+            Key::RepeatLeave => serf.repeat_leave_intent(cx, swim),
+            Key::Handover => registry.iter_mut().for_each(|it| it.on_handover_tick(cx, swim)),
+            Key::FirstMember => registry.iter_mut().for_each(|it| it.on_first_member_due(swim)),
+            Key::WaitingRequest(number) => requests.iter_mut().for_each(|it| it.on_wait_over(cx, number)),
             Key::Check(number) => registry.iter_mut().for_each(|it| it.on_check(cx, number)),
             Key::Output(number) => registry.iter_mut().for_each(|it| it.on_output(cx, number)),
             Key::Property(key) => {
@@ -383,115 +408,4 @@ impl Node {
             }
         }
     }
-
-    /// Passes all of SWIM's notices to the Serf layer and the registry, then gossips the registry's writes.
-    #[inline]
-    pub(crate) fn deliver_notices(&mut self) {
-        // Called after each message, usually with nothing to do.
-        if !self.swim.notices.is_empty() || self.swim.gossip.has_done() || self.registry.is_some() {
-            self.deliver_all_notices();
-        }
-    }
-
-    fn deliver_all_notices(&mut self) {
-        while !self.swim.notices.is_empty() || self.swim.gossip.has_done() {
-            let notices = core::mem::take(&mut self.swim.notices);
-            let done = self.swim.take_done();
-            for notice in notices {
-                self.on_notice(notice);
-            }
-            for waiter in done {
-                let Node { cx, swim, serf, .. } = self;
-                serf.on_broadcast_done(cx, swim, waiter, true);
-            }
-        }
-        if let Node { cx, swim, registry: Some(registry), .. } = self {
-            swim.establish_own_name();
-            registry.publish(cx, swim);
-            registry.report_properties(cx);
-            registry.report_checks(cx);
-            registry.report_first_sync(cx);
-        }
-    }
-
-    fn on_notice(&mut self, notice: Notice) {
-        let Node { cx, swim, serf, registry, requests, deferred, .. } = self;
-        if let Notice::Alive { .. } | Notice::Departed(_) | Notice::Updated(_) = notice {
-            serf.on_membership_change(cx, swim);
-        }
-        match notice {
-            Notice::Alive { name, departed_for } => {
-                serf.on_alive(cx, swim, &name, departed_for);
-                if let Some(registry) = registry {
-                    registry.on_member_alive(cx, swim, &name);
-                }
-            }
-            Notice::Departed(name) => {
-                serf.on_departed(cx, swim, &name);
-                swim.seek_if_alone(cx);
-                if let Some(registry) = registry
-                    && bug!(cx, DropsTheFailed)
-                {
-                    registry.on_member_erased(&name);
-                }
-            }
-            Notice::Updated(name) => {
-                serf.on_updated(cx, swim, &name);
-                registry.iter_mut().for_each(|it| it.orphan_if_without_registry(cx, swim, &name));
-            }
-            Notice::Left(name) => registry.iter_mut().for_each(|it| it.orphan_nodes_of(cx, &name, u64::MAX)),
-            Notice::Forgotten(name) => {
-                if let Some(registry) = registry {
-                    registry.on_member_forgotten(name);
-                }
-            }
-            Notice::Learned(name) => registry.iter_mut().for_each(|it| it.on_member_learned(cx, swim, &name)),
-            Notice::Erased(name) => registry.iter_mut().for_each(|it| it.on_member_erased(&name)),
-            Notice::Refuted => registry.iter_mut().for_each(|it| it.on_refuted(cx)),
-            Notice::OwnNameClaimed => {
-                deferred.on_name_taken(cx);
-                serf.on_own_name_claimed(cx, swim);
-            }
-            Notice::OwnNameConfirmed => registry.iter_mut().for_each(|it| it.on_own_name_confirmed(cx, swim)),
-            Notice::DuplicateFound(name) => {
-                registry.iter_mut().for_each(|it| it.on_duplicate_found(cx, &name))
-            }
-            Notice::ConflictResolved(name) => {
-                registry.iter_mut().for_each(|it| it.on_name_settled(cx, swim, &name))
-            }
-            Notice::JoinEnded(ended) => on_join_ended(cx, swim, serf, deferred, ended),
-            Notice::SessionFailed { id, peer, reason } => {
-                registry.iter_mut().for_each(|it| it.on_stream_failed(cx, swim, id, peer, &reason));
-            }
-            Notice::TransferFailed(id) => serf.on_transfer_over(cx, swim, id, true),
-            Notice::RequestFailed { id, reason } => {
-                requests.iter_mut().for_each(|it| it.on_failed(cx, swim, id, &reason));
-            }
-        }
-    }
-}
-
-fn on_join_ended(
-    cx: &mut Context,
-    swim: &mut Swim,
-    serf: &mut Serf,
-    deferred: &mut Deferred,
-    ended: JoinOutcome,
-) {
-    if ended.contacted > 0 && ended.announce && !serf.leaving.is_leaving() {
-        serf.announce_join(cx, swim);
-    }
-    if ended.seeds {
-        return swim.on_seeds_tried(cx, ended);
-    }
-    let JoinOutcome { token, contacted, itself, failures, .. } = ended;
-    if contacted > 0 {
-        return deferred.join(token, Reply::Joined { contacted, failures });
-    }
-    let result = match itself {
-        true => Err(CommandError::OnlyItself(failures)),
-        false if failures.is_empty() => Ok(Reply::Joined { contacted, failures }),
-        false => Err(CommandError::Join(failures)),
-    };
-    reply(cx, token, result);
 }

@@ -82,8 +82,10 @@ impl Node {
     ///
     /// Always returns `true` if this node's registry is disabled. Otherwise, the node must first meet another member.
     /// If no other member of its cluster has a registry, there is nothing to fetch, and the node counts as synced.
+    /// So does a node that is its own only [seed](crate::Command::Seek), if no cluster finds it within five probe
+    /// intervals.
     #[must_use]
     pub fn is_synced(&self) -> bool {
-        self.registry.as_ref().is_none_or(|registry| registry.has_compared())
+        self.registry.as_ref().is_none_or(|registry| registry.is_synced())
     }
 }

@@ -7,7 +7,7 @@
 //!
 //! | array | values |
 //! |---|---|
-//! | update | owner, node (nil: the owner), kind, id, generation, version, body (nil: the record is deleted), registration time (of instances; may be left out) |
+//! | update | owner, node (nil: the owner), kind, id, generation, version, body (nil: the record is deleted), registration time (of instances; may be left out), milliseconds left (of a property with a TTL, only on streams) |
 //! | node | id, address, tagged addresses (map), meta (map), datacenter, claimed, floor, answers DNS (omitted if false) |
 //! | service | name, tags, meta (map), address, port, tagged addresses (map to [address, port]), weight passing, weight warning, tag override |
 //! | check | name, status, notes, output, service id, service name, service tags, kind, definition (may be left out) |
@@ -15,6 +15,7 @@
 
 use alloc::vec::Vec;
 use core::num::NonZeroU64;
+use core::time::Duration;
 
 use bytes::BufMut;
 
@@ -66,11 +67,16 @@ impl Record {
 impl Update {
     /// Encodes the update and appends it to `out`.
     pub fn encode(&self, out: &mut impl BufMut) {
+        self.encode_timed(None, out);
+    }
+
+    /// Also encodes how long a property has left.
+    pub(super) fn encode_timed(&self, left: Option<Duration>, out: &mut impl BufMut) {
         let (body, registered_at) = match self {
             Update::Put(record) => (Some(record.body()), record.entry().registered_at),
             Update::Delete(..) => (None, None),
         };
-        write_update(self.key(), self.stamp(), body, registered_at, out);
+        write_update(self.key(), self.stamp(), body, registered_at, left, out);
     }
 
     /// Bytes of the encoded update.
@@ -86,6 +92,15 @@ impl Update {
     /// # Errors
     /// What is malformed. That includes names, IDs and records beyond their limits.
     pub(crate) fn decode(r: &mut Reader<'_>, seed: u64, texts: &mut Interner) -> Result<Self, Malformed> {
+        Ok(Self::decode_timed(r, seed, texts)?.0)
+    }
+
+    /// Also returns how long a property has left, if the sender has said so.
+    pub(super) fn decode_timed(
+        r: &mut Reader<'_>,
+        seed: u64,
+        texts: &mut Interner,
+    ) -> Result<(Self, Option<Duration>), Malformed> {
         let start = r.position();
         let Front { key, stamp, mut extra } = Front::read(r)?;
         let LentKey { owner, node, kind, id } = key;
@@ -105,8 +120,10 @@ impl Update {
             extra -= usize::from(has_time);
             Update::Put(Record::with_registration_time(seed, key, stamp, body, time))
         };
-        r.skip_many(extra)?;
-        if r.position() - start > RECORD_MAX { Err(Malformed::TooLarge) } else { Ok(update) }
+        let is_timed = extra > 0 && matches!(&update, Update::Put(record) if record.ttl().is_some());
+        let left = if is_timed { Some(Duration::from_millis(r.u64()?)) } else { None };
+        r.skip_many(extra - usize::from(is_timed))?;
+        if r.position() - start > RECORD_MAX { Err(Malformed::TooLarge) } else { Ok((update, left)) }
     }
 }
 
@@ -138,7 +155,7 @@ impl<'a> Front<'a> {
 pub(super) fn content_len(key: &Key, body: &Body) -> usize {
     let mut out = Vec::with_capacity(256);
     let registered_at = (key.kind == Kind::Service).then_some(NonZeroU64::MAX);
-    write_update(key, LARGEST_STAMP, Some(body), registered_at, &mut out);
+    write_update(key, LARGEST_STAMP, Some(body), registered_at, None, &mut out);
     out.len()
 }
 
@@ -148,10 +165,14 @@ fn write_update(
     stamp: Stamp,
     body: Option<&Body>,
     registered_at: Option<NonZeroU64>,
+    left: Option<Duration>,
     out: &mut impl BufMut,
 ) {
     let mut w = Writer::new(out, Dialect::Gossip);
-    w.array(7 + usize::from(registered_at.is_some())).str(&key.owner);
+    // Rounded up, so that passing a property on never shortens its life.
+    let left = left.map(|left| left.as_nanos().div_ceil(1_000_000) as u64);
+    let time = registered_at.map(NonZeroU64::get).or(left.map(|_| 0));
+    w.array(7 + usize::from(time.is_some()) + usize::from(left.is_some())).str(&key.owner);
     if key.node == key.owner {
         w.nil()
     } else {
@@ -164,8 +185,8 @@ fn write_update(
             w.nil();
         }
     }
-    if let Some(time) = registered_at {
-        w.uint(time.get());
+    for value in time.into_iter().chain(left) {
+        w.uint(value);
     }
 }
 
@@ -175,7 +196,6 @@ fn short(text: &str, max: usize) -> Result<&str, Malformed> {
 
 #[cfg(test)]
 mod tests {
-    use core::time::Duration;
     use std::boxed::Box;
     use std::vec;
     use std::vec::Vec;

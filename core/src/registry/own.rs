@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use self::checks::Checks;
+use self::restarts::Run;
 use super::check::{CheckSpec, Probe};
 use super::command::RegistryError;
 use super::node::NodeInfo;
@@ -24,6 +25,7 @@ mod checks;
 mod downtime;
 mod external;
 mod register;
+mod restarts;
 mod saved_results;
 mod self_writes;
 mod validate;
@@ -38,6 +40,9 @@ pub(crate) struct LocalRecords {
     /// Stamp of the last write: the run of this agent, and the number of writes in it.
     generation: u64,
     version: u64,
+    run: Run,
+    /// This run has changed a record other than its node record.
+    has_written: bool,
     checks: Checks,
     /// When this run began.
     started: Time,
@@ -89,6 +94,8 @@ impl LocalRecords {
             me,
             generation,
             version: 0,
+            run: Run::new(generation),
+            has_written: false,
             checks: Checks::default(),
             started: now,
             last_running: 0,
@@ -119,6 +126,15 @@ impl LocalRecords {
         self.generation
     }
 
+    pub(crate) const fn last_stamp(&self) -> Stamp {
+        Stamp { generation: self.generation, version: self.version }
+    }
+
+    /// Whether peers could lack anything but the node record.
+    pub(crate) const fn has_writes(&self) -> bool {
+        self.has_written || self.records > 1
+    }
+
     /// The checks registered at this agent, by ID.
     pub(crate) fn checks(&self) -> impl Iterator<Item = OwnCheck<'_>> {
         self.checks.show_all()
@@ -133,6 +149,7 @@ impl LocalRecords {
     /// are written again under this one.
     pub(crate) fn restore(&mut self, cx: &mut Context, table: &mut Table, recovered: Recovered) {
         self.generation = self.generation.max(recovered.generation.saturating_add(1));
+        self.run = Run::new(self.generation);
         let until = cx.now + cx.config.registry.tombstone_for;
         let freshness = self.freshness(cx, &recovered);
         self.heartbeat = recovered.heartbeat.unwrap_or_else(|| self.time_of_day(cx));
@@ -196,7 +213,7 @@ impl LocalRecords {
             // Only reachable if another member forged a stamp of this agent.
             None => (self.generation, self.version) = (self.generation.saturating_add(1), 0),
         }
-        Stamp { generation: self.generation, version: self.version }
+        self.last_stamp()
     }
 
     /// Writes a record, unless it is the same as before.
@@ -222,6 +239,11 @@ impl LocalRecords {
     /// The time since a record was [renewed](Self::renew), in this run or an earlier one.
     pub(crate) fn age_of(&self, cx: &Context, record: &Record) -> Duration {
         Duration::from_millis(self.time_of_day(cx).saturating_sub(record.registered_at() / 1000))
+    }
+
+    /// How long an own property has left, if it has a TTL.
+    pub(crate) fn ttl_left(&self, cx: &Context, record: &Record) -> Option<Duration> {
+        Some(record.ttl()?.saturating_sub(self.age_of(cx, record)))
     }
 
     /// An instance that changes keeps its registration time. A new one is younger than all that this agent has
@@ -265,6 +287,7 @@ impl LocalRecords {
                     output: new.output.clone(),
                 });
             }
+            self.has_written |= update.key().kind != Kind::Node || update.key().node != self.me;
             self.outbox.push(update);
         }
     }
@@ -272,7 +295,7 @@ impl LocalRecords {
     /// Another member sent an update of one of this agent's records. If it is not what this agent wrote, the
     /// current state is written again with a later stamp. That happens when this agent stopped between
     /// gossip and disk, or when another one took its name.
-    pub(crate) fn reassert(&mut self, cx: &Context, table: &mut Table, received: &Update) {
+    pub(crate) fn reassert(&mut self, cx: &mut Context, table: &mut Table, received: &Update) {
         let latest = table.latest(received.key());
         // Two different updates with one stamp exist only if one was damaged. By the digest either may win.
         let expected =
@@ -281,6 +304,9 @@ impl LocalRecords {
             matches!((&latest, received), (None | Some(Update::Delete(..)), Update::Delete(..)));
         if expected || both_deleted || received.stamp().generation < table.floor(&self.me) {
             return;
+        }
+        if self.is_from_earlier_run(received) && !bug!(cx, HidesRestarts) {
+            return self.supersede_run(cx, table, received.stamp().generation);
         }
         // The next stamp has to be later than the received one.
         if received.stamp().generation == self.generation {
@@ -303,6 +329,10 @@ impl LocalRecords {
 
     /// Writes the current state of a key again, with the next stamp.
     fn restamp(&mut self, cx: &Context, table: &mut Table, key: &Key) {
+        // Peers count the TTL of a new version from its arrival.
+        if let Some(body) = table.get(key).and_then(|it| it.with_time_left(self.ttl_left(cx, it)?)) {
+            return self.renew(cx, table, key.clone(), body);
+        }
         let stamp = self.next_stamp();
         let update = match table.get(key) {
             Some(record) => {

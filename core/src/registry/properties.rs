@@ -4,17 +4,19 @@
 //! has no node record, so no catalog shows it, not even that of a release without properties.
 
 mod index;
+mod suspensions;
 mod ttl;
 
 use core::time::Duration;
 
 pub(crate) use self::index::PropertyIndex;
+pub(super) use self::suspensions::Suspensions;
 use super::command::RegistryError;
 use super::encoding::{ID_MAX, RECORD_MAX};
 use super::journal::Waiter;
 use super::limits::at_most;
 use super::record::{Body, Key, Kind, LentKey, Record};
-use super::service::{Service, Text};
+use super::service::Text;
 use super::state::Registry;
 use crate::command::Token;
 use crate::context::Context;
@@ -128,9 +130,7 @@ impl Registry {
         };
         at_most("value of the property", value.len(), VALUE_MAX)?;
         own.has_room(cx, table, [key.clone()])?;
-        let meta =
-            [("".into(), value.into())].into_iter().chain(ttl.map(ttl::metadata).transpose()?).collect();
-        let body = Body::Service(Service { meta, ..Service::default() });
+        let body = ttl::body(value.into(), ttl)?;
         match ttl {
             Some(_) => own.renew(cx, table, key, body),
             None => own.write(cx, table, key, body),
@@ -140,9 +140,7 @@ impl Registry {
 
     /// Delivers the changes of properties to the application, and updates their timers.
     pub(crate) fn report_properties(&mut self, cx: &mut Context) {
-        while let Some(key) = self.table.changed_ttls.pop() {
-            self.schedule_expiry(cx, key);
-        }
+        self.schedule_expiries(cx);
         if self.table.changed_properties.is_empty() {
             return;
         }

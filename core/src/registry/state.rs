@@ -6,6 +6,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
+use super::anti_entropy::handover::Handover;
 use super::check::Health;
 use super::command::{RegistryCommand, RegistryError};
 use super::encoding::RECORD_MAX;
@@ -16,6 +17,7 @@ use super::journal::{self, Journal, Waiter};
 use super::limits::fits;
 use super::orphans::Orphans;
 use super::own::{LocalRecords, OwnCheck};
+use super::properties::Suspensions;
 use super::record::{Body, Kind, Record, Update};
 use super::remote_write::RemoteWrites;
 use super::reserved;
@@ -50,6 +52,8 @@ pub(crate) struct Registry {
     pub(super) sync: Sync,
     pub(super) remote: RemoteWrites,
     pub(super) orphans: Option<Box<Orphans>>,
+    /// Set once this node has written a property with a TTL.
+    pub(super) suspensions: Option<Box<Suspensions>>,
 }
 
 /// Sessions with other members.
@@ -62,7 +66,7 @@ pub(super) struct Sync {
     pub(super) failures: u32,
     /// At least one has completed, or no other member has a registry.
     pub(super) compared: bool,
-    /// The application has been told that `compared` is set.
+    /// The application has been told that the node is synced.
     pub(super) is_reported: bool,
     /// Peers whose sessions did not count as the first sync, because their own was still in progress.
     pub(super) incomplete_peers: Vec<SocketAddr>,
@@ -71,6 +75,10 @@ pub(super) struct Sync {
     pub(super) returned: Option<Text>,
     /// Sessions still to follow one that brought many records.
     pub(super) follow_ups: u32,
+    /// This node is its own only seed and no cluster has found it, so it has nothing to fetch.
+    pub(super) is_first_member: bool,
+    /// Set once this node is leaving.
+    pub(super) handover: Option<Box<Handover>>,
 }
 
 /// Whether this node has the records of absent owners, which ordinary sessions omit.
@@ -105,6 +113,7 @@ impl Registry {
             sync: Sync::default(),
             remote: RemoteWrites::default(),
             orphans: None,
+            suspensions: None,
         };
         let Registry { table, own, texts, clock, .. } = &mut registry;
         own.restore(cx, table, journal::read(log, seed, texts));
@@ -127,7 +136,7 @@ impl Registry {
             bytes: self.table.bytes(),
             seed: self.table.seed(),
             properties: self.table.properties().clone(),
-            is_synced: self.has_compared(),
+            is_synced: self.is_synced(),
         }
     }
 

@@ -18,12 +18,14 @@
 //! that has nothing left to send closes. Updates travel in frames of bounded size; only a few may be on
 //! their way before the other side has confirmed one.
 
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 use core::net::SocketAddr;
+use core::time::Duration;
 
 use super::anti_entropy::baseline::Baseline;
-use super::anti_entropy::frames::{FRAME_FILL, Frame, NEED_PER_FRAME, read_updates};
+use super::anti_entropy::frames::{FRAME_FILL, Frame, NEED_PER_FRAME, read_timed_updates, read_updates};
+use super::anti_entropy::receipt::Receipt;
 use super::interner::Interner;
 use super::record::{Record, Update};
 use super::sketch::{Decoder, Difference, Sketch, SketchError};
@@ -44,6 +46,9 @@ const NEED_MAX: usize = SYMBOLS_MAX;
 const UNEVEN: usize = 8;
 /// Frames of updates that may be on their way before the other side has confirmed one.
 const WINDOW: usize = 4;
+
+/// Returns how long a record has left, if it is a property with a TTL.
+pub(crate) type TimeLeft<'a> = &'a dyn Fn(&Record) -> Option<Duration>;
 
 /// One side of a session.
 #[derive(Clone, Debug)]
@@ -70,6 +75,10 @@ pub(crate) struct SyncSession {
     pub(crate) is_peer_incomplete: bool,
     /// The first message, until the stream is connected.
     opening: Option<Vec<u8>>,
+    /// Only on the dialing side of a handover.
+    pub(crate) receipt: Option<Receipt>,
+    /// How long the properties in the last frame have left, by digest.
+    pub(crate) times_left: BTreeMap<u64, Duration>,
 }
 
 /// Why this side takes part.
@@ -148,11 +157,12 @@ impl Outgoing {
     }
 
     /// The updates of the next frame, and whether they are the last.
-    fn next_frame(&mut self) -> (Vec<u8>, bool) {
+    fn next_frame(&mut self, time_left: TimeLeft<'_>) -> (Vec<u8>, bool) {
         let mut frame = Vec::new();
         while let Some(update) = self.peek() {
             let before = frame.len();
-            update.encode(&mut frame);
+            let left = if let Update::Put(record) = &update { time_left(record) } else { None };
+            update.encode_timed(left, &mut frame);
             if before > 0 && frame.len() > FRAME_FILL {
                 frame.truncate(before);
                 return (frame, false);
@@ -179,6 +189,8 @@ impl SyncSession {
             peer: None,
             is_peer_incomplete: false,
             opening: None,
+            receipt: None,
+            times_left: BTreeMap::new(),
         }
     }
 
@@ -214,6 +226,10 @@ impl SyncSession {
         self.opening.take()
     }
 
+    pub(crate) const fn has_connected(&self) -> bool {
+        self.opening.is_none()
+    }
+
     /// Whether nothing is lost if the stream ends now.
     pub(crate) fn is_over(&self) -> bool {
         match self.phase {
@@ -245,7 +261,10 @@ impl SyncSession {
         }
         match (frame, self.phase) {
             (Frame::Updates { updates, last }, Phase::Receiving { last: then_over }) => {
-                let updates = read_updates(updates, table.seed(), texts).map_err(fault)?;
+                let (updates, times_left) =
+                    read_timed_updates(updates, table.seed(), texts).map_err(fault)?;
+                self.times_left = times_left;
+                self.receipt.iter_mut().for_each(|it| it.on_received(&updates));
                 self.halfway = !last;
                 if last {
                     self.phase = if then_over { Phase::Over } else { Phase::ReadyToSend };
@@ -376,6 +395,11 @@ impl SyncSession {
     }
 
     fn send(&mut self, outgoing: Outgoing, last: bool) {
+        match &mut self.receipt {
+            Some(receipt) if outgoing.all.end() > 0 => receipt.on_full_exchange(&outgoing.all),
+            Some(receipt) => receipt.on_needed(&outgoing.list),
+            None => {}
+        }
         self.outgoing = outgoing;
         self.phase = Phase::Sending { last };
     }
@@ -386,7 +410,7 @@ impl SyncSession {
     }
 
     /// Sends what the window allows, and returns whether to close the stream.
-    pub(crate) fn advance(&mut self, table: &Table, out: &mut Vec<Vec<u8>>) -> bool {
+    pub(crate) fn advance(&mut self, table: &Table, time_left: TimeLeft<'_>, out: &mut Vec<Vec<u8>>) -> bool {
         if self.phase == Phase::ReadyToSend {
             self.start_sending(table);
         }
@@ -394,7 +418,7 @@ impl SyncSession {
             && self.outgoing.credit > 0
         {
             self.outgoing.credit -= 1;
-            let (updates, done) = self.outgoing.next_frame();
+            let (updates, done) = self.outgoing.next_frame(time_left);
             out.push(Frame::Updates { updates: &updates, last: done }.encode());
             if done {
                 self.outgoing = Outgoing::default();

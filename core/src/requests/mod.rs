@@ -13,15 +13,19 @@
 //! | `channel` | a request that has become a two-way channel |
 //! | `frames` | the messages on the stream |
 //! | `open` | one request and its stages |
+//! | `outgoing` | the start of this node's requests |
 //! | `reuse` | streams that are kept for the next request |
 //! | `state` | the requests under way, and their bounds |
+//! | `waiting` | outgoing requests that wait for room |
 
 mod channel;
 mod frames;
 mod open;
+mod outgoing;
 mod pacing;
 mod reuse;
 mod state;
+mod waiting;
 
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -85,6 +89,9 @@ pub enum RequestCommand {
     },
     /// Send a request like [`Ask`](Self::Ask), but with a timeout for the whole exchange, including the response. The
     /// connection stays open for 3 seconds afterward, so that another request to the same member can reuse it.
+    ///
+    /// If [too many](crate::config::Requests::open_max) requests are in progress, the request waits for its turn within
+    /// `timeout`, and the node replies when the wait has ended.
     ///
     /// `member` may be this node's own name. The outgoing and the incoming request then have the same [`RequestId`].
     Send {

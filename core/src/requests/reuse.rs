@@ -50,6 +50,7 @@ impl Requests {
         } else {
             open.limit(cx.now, if is_wan { WAN_LINGER } else { LINGER });
             self.idle.insert((open.peer.clone(), id));
+            self.waiting.may_have_room = true;
         }
         open.await_frame(cx);
     }

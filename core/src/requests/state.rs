@@ -2,16 +2,16 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
-use alloc::string::{String, ToString};
+use alloc::string::ToString;
 use core::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 
 use super::frames::{Frame, FrameBody, PART};
 use super::open::{OpenRequest, Stage};
-use super::{
-    REQUEST_MAX, REQUEST_TIME_MAX, RequestCommand, RequestError, RequestEvent, RequestId, SILENCE_MAX, emit,
-};
+use super::outgoing::Deadline;
+use super::waiting::WaitingRequests;
+use super::{REQUEST_MAX, REQUEST_TIME_MAX, RequestCommand, RequestError, RequestEvent, emit};
 use crate::command::{CommandError, Reply, Token};
 use crate::config::Config;
 use crate::context::{Context, reply};
@@ -22,7 +22,6 @@ use crate::registry::service::Text;
 use crate::rng::{Rng, Substream};
 use crate::swim::Swim;
 use crate::swim::joining::streams::Purpose;
-use crate::swim::table::member::{State, Status};
 use crate::timers::Key;
 use crate::wire::message::malformed;
 
@@ -35,12 +34,6 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 
 const UNEXPECTED: Refusal = Refusal::Other("unexpected message on a request stream");
 
-/// What the timeout of an outgoing request covers.
-enum Deadline {
-    Admission(Duration),
-    Total(Duration),
-}
-
 #[derive(Clone, Debug)]
 pub(crate) struct Requests {
     pub(super) open: BTreeMap<StreamId, OpenRequest>,
@@ -48,10 +41,11 @@ pub(crate) struct Requests {
     pub(super) idle: BTreeSet<(Text, StreamId)>,
     /// Total bytes of incoming requests.
     pub(super) bytes: usize,
+    pub(super) waiting: WaitingRequests,
     /// Outgoing requests so far.
-    started: u64,
+    pub(super) started: u64,
     /// Separate from the node's, so that the protocol does the same with and without requests.
-    rng: Rng,
+    pub(super) rng: Rng,
 }
 
 impl Requests {
@@ -60,6 +54,7 @@ impl Requests {
             open: BTreeMap::new(),
             idle: BTreeSet::new(),
             bytes: 0,
+            waiting: WaitingRequests::default(),
             started: 0,
             rng: cx.rng.substream(Substream::Requests),
         }
@@ -75,6 +70,10 @@ impl Requests {
         ]
     }
 
+    pub(crate) fn is_responding(&self) -> bool {
+        self.open.values().any(|open| matches!(open.stage, Stage::Answering { .. }))
+    }
+
     pub(crate) fn on_command(
         &mut self,
         cx: &mut Context,
@@ -83,6 +82,17 @@ impl Requests {
         command: RequestCommand,
     ) {
         let done = match command {
+            RequestCommand::Ask { member, .. }
+            | RequestCommand::OpenChannel { member, .. }
+            | RequestCommand::Send { member, .. }
+                if swim.own_name.is_lost() =>
+            {
+                let reason = format!(
+                    "another live member is already named '{}', so this node cannot send requests",
+                    swim.me
+                );
+                Err(RequestError::NotReached { member, reason })
+            }
             RequestCommand::Ask { member, body, within } => {
                 self.start(cx, swim, member, body, Deadline::Admission(within)).map(|id| Reply::Asked { id })
             }
@@ -92,11 +102,8 @@ impl Requests {
                     Reply::Asked { id }
                 })
             }
-            RequestCommand::Send { member, body, timeout } if *member == *swim.me => {
-                return self.start_local(cx, swim, token, body, timeout);
-            }
             RequestCommand::Send { member, body, timeout } => {
-                self.start(cx, swim, member, body, Deadline::Total(timeout)).map(|id| Reply::Asked { id })
+                return self.send_or_wait(cx, swim, token, member, body, timeout);
             }
             RequestCommand::Read(id)
             | RequestCommand::Drop(id)
@@ -159,80 +166,6 @@ impl Requests {
         reply(cx, token, done.map_err(CommandError::Request));
     }
 
-    fn start(
-        &mut self,
-        cx: &mut Context,
-        swim: &mut Swim,
-        member: String,
-        body: Bytes,
-        deadline: Deadline,
-    ) -> Result<RequestId, RequestError> {
-        let (within, timeout, reuse) = match deadline {
-            Deadline::Admission(within) => (within, REQUEST_TIME_MAX, false),
-            Deadline::Total(timeout) => (timeout, timeout, true),
-        };
-        check_size(&body)?;
-        let not_reached =
-            |reason: &str| RequestError::NotReached { member: member.clone(), reason: reason.into() };
-        if *member == *swim.me {
-            return Err(not_reached("it is this node"));
-        }
-        let known = swim.members.get(&member).filter(|known| known.status != Status::None);
-        let Some(known) = known else { return Err(not_reached("no such member is known")) };
-        if known.status == Status::Left {
-            return Err(not_reached("it has left"));
-        }
-        if !known.identity.takes_requests() {
-            return Err(not_reached("it does not support requests: set `requests.enabled` on that member"));
-        }
-        // A failed member may be back before gossip reports it.
-        let (peer, addr) = (known.identity.name.clone(), known.addr());
-        // If a suspect is down, a new stream tells the caller that a retry is safe.
-        if (cx.config.requests.reuses_streams || reuse && known.state == State::Alive)
-            && let Some(open) =
-                self.take_idle(swim, &peer, addr).and_then(|stream| self.open.get_mut(&stream))
-        {
-            (open.stage, open.may_upgrade) = (Stage::Sent { unread: 0 }, false);
-            open.limit(cx.now, timeout);
-            open.await_frame(cx);
-            let first = FrameBody::Open { size: body.len() as u32, to: &peer, from: &swim.me, reuse };
-            open.send(cx, swim, &mut self.rng, first);
-            open.send_request(cx, swim, &mut self.rng, body);
-            return Ok(open.id);
-        }
-        if reuse {
-            let id = self.insert_outgoing(cx, swim, peer, Stage::Queued { body, addr }, timeout)?;
-            self.open.entry(id.stream).and_modify(|open| open.reuse = true);
-            cx.timers.set(Key::KeepAlive(id.stream), self.open[&id.stream].until);
-            self.dial_next(cx, swim, &member);
-            return Ok(id);
-        }
-        let id = self.insert_outgoing(cx, swim, peer, Stage::Opening { body }, timeout)?;
-        swim.dial_request(cx, id.stream, addr, cx.now + within.min(SILENCE_MAX));
-        Ok(id)
-    }
-
-    /// Delivers a request to this node's own application, within the limits of all others.
-    fn start_local(
-        &mut self,
-        cx: &mut Context,
-        swim: &mut Swim,
-        token: Token,
-        body: Bytes,
-        timeout: Duration,
-    ) {
-        let started = check_size(&body)
-            .and_then(|()| self.insert_outgoing(cx, swim, swim.me.clone(), Stage::Local, timeout));
-        match started {
-            Ok(id) => {
-                cx.timers.set(Key::KeepAlive(id.stream), self.open[&id.stream].until);
-                reply(cx, token, Ok(Reply::Asked { id }));
-                emit(cx, id, RequestEvent::Asked { from: swim.me.clone(), body });
-            }
-            Err(error) => reply(cx, token, Err(CommandError::Request(error))),
-        }
-    }
-
     /// Ends a request to this node itself. Returns whether there was one.
     fn end_local(&mut self, cx: &mut Context, id: StreamId) -> bool {
         self.is_local(id) && self.forget(cx, id).is_some()
@@ -240,25 +173,6 @@ impl Requests {
 
     fn is_local(&self, id: StreamId) -> bool {
         self.open.get(&id).is_some_and(|open| matches!(open.stage, Stage::Local))
-    }
-
-    fn insert_outgoing(
-        &mut self,
-        cx: &mut Context,
-        swim: &mut Swim,
-        peer: Text,
-        stage: Stage,
-        timeout: Duration,
-    ) -> Result<RequestId, RequestError> {
-        if let Err(full) = self.make_room(cx, swim, false, &peer) {
-            return Err(RequestError::Refused { member: peer.to_string(), reason: full.into() });
-        }
-        let mut open = OpenRequest::new(StreamId::for_request(self.started), peer, stage, self.rng.u64());
-        self.started += 1;
-        open.limit(cx.now, timeout);
-        let id = open.id;
-        self.open.insert(id.stream, open);
-        Ok(id)
     }
 
     /// The stream of an own request is connected.
@@ -453,6 +367,7 @@ impl Requests {
         let open = self.open.remove(&id)?;
         cx.timers.cancel(&Key::KeepAlive(id));
         self.bytes -= open.size;
+        self.waiting.may_have_room |= !id.is_accepted();
         self.idle.remove(&(open.peer.clone(), id));
         Some(open)
     }
@@ -471,9 +386,4 @@ fn admission(swim: &Swim, to: &str, size: usize, held: usize) -> Option<Refusal>
     } else {
         (held + size > BYTES_MAX).then_some(Refusal::Full("the memory for requests"))
     }
-}
-
-fn check_size(body: &Bytes) -> Result<(), RequestError> {
-    let size = body.len();
-    if size > REQUEST_MAX { Err(RequestError::TooLarge { size, max: REQUEST_MAX }) } else { Ok(()) }
 }

@@ -93,22 +93,39 @@ impl Clocks {
 pub(crate) enum Leaving {
     #[default]
     No,
+    /// A peer may already list this node, and its reply to the join has not arrived yet.
+    Joining(Token),
     /// The intent is being gossiped.
     Intent(Token),
+    /// The intent is sent, and no peer has confirmed this node's records yet.
+    HandingOver(Token),
     /// SWIM's dead message is being gossiped.
     Dead(Token),
     /// Both are sent, and get time to propagate.
     Settling(Token),
-    Left,
+    /// New writes are rejected, and those made during the leave are being handed over.
+    Closing(Token),
+    Left(LeaveOutcome),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum LeaveOutcome {
+    Done,
+    Unconfirmed,
 }
 
 impl Leaving {
+    /// Whether the node has announced its leave. Until then, it finishes its join like any other node.
     pub(crate) const fn is_leaving(self) -> bool {
-        !matches!(self, Self::No)
+        !matches!(self, Self::No | Self::Joining(_))
+    }
+
+    pub(crate) const fn is_in_progress(self) -> bool {
+        !matches!(self, Self::No | Self::Left(_))
     }
 
     pub(crate) const fn has_left(self) -> bool {
-        matches!(self, Self::Left)
+        matches!(self, Self::Closing(_) | Self::Left(_))
     }
 }
 

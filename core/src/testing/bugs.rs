@@ -89,6 +89,16 @@ named! {
     HidesDepartures = &["L13 former members"],
     /// It does not fetch the records of members that failed long ago.
     SkipsAbsentRecords = &["R11 failed members' records"],
+    /// It leaves without waiting for the reply to its join.
+    LeavesWhileJoining = &["L14 leave is no failure"],
+    /// It leaves without handing over its records.
+    SkipsHandover = &["R12 leave keeps writes"],
+    /// It continues in the generation of an earlier run.
+    HidesRestarts = &["R13 restart reported"],
+    /// It deletes its property when any peer has expired it.
+    TrustsPeerClocks = &["R14 property TTL"],
+    /// It does not tell peers how long a property has left.
+    RestartsTtls = &["R14 property TTL"],
 }
 
 /// A set of bugs.

@@ -57,7 +57,8 @@
 //! | L11 restarted seed | A process that restarted without state knows a member within 2 s of being probed. |
 //! | L12 retry pace | A seed search counts no more retries than intervals have passed, and jitter adds at most an eighth to each pause. |
 //! | L13 former members | Members with rings or a registry come to agree on who has failed or left, and on the tags of failed members. They therefore agree on the owner of every key. |
-//! | R1 owner writes | A record is stored only as its owner wrote it, and dropped only if the owner deleted it or was forgotten. Another member may also delete a departed owner's claim to an external node, or a property that it has stored for its whole TTL. |
+//! | L14 leave is no failure | Without faults, a member whose leave has succeeded is not listed as failed, even if it left during its join. |
+//! | R1 owner writes | A record is stored only as its owner wrote it, and dropped only if the owner deleted it or was forgotten. Another member may also delete a departed owner's claim to an external node, or a property whose TTL is over. |
 //! | R2 version order | A record's stored version never decreases, and no record is stored from a generation that its owner has declared void. |
 //! | R3 TTL not early | A TTL check does not expire until the TTL has passed since the last refresh, by the owner's clock. |
 //! | R4 TTL not late | A TTL check has expired once the owner's clock is past the TTL. Without faults, all members learn of the expiry within the spread bound. |
@@ -68,6 +69,9 @@
 //! | R9 no stale health | Restored checks are probed right away. After more than 10 s of downtime, they are critical until then. |
 //! | R10 name holder's records | No host stores a record from a duplicate of a live and reachable member, unless some host has accepted the duplicate as that member. |
 //! | R11 failed members' records | Members with a registry come to agree on the records of failed members, whenever they joined. |
+//! | R12 leave keeps writes | When a leave succeeds, a peer has each of the member's properties and services. |
+//! | R13 restart reported | A member that knew another member's earlier run has reported the new generation once by the time it has the new node record, whatever the clocks say. |
+//! | R14 property TTL | An owner with a correct clock keeps a property that has more than a second left. Without faults, no member has a property 15 s after its TTL, however often members restart. |
 //!
 //! A forged or corrupted packet exempts the members it names from the invariants that assume genuine messages
 //! (`check/tainted.rs`). The checkers do not parse logs. They observe inputs, outputs, the node's own trace, and
@@ -93,6 +97,7 @@ mod conflict;
 mod context;
 mod exchanges;
 pub(crate) mod former_members;
+mod lifecycle;
 mod liveness;
 mod membership;
 mod memory;
@@ -136,6 +141,7 @@ pub struct Checks {
     hosts: Vec<PerHost>,
     accidents: accidents::Accidents,
     old_news: old_news::OldNews,
+    lifecycle: lifecycle::Lifecycle,
     names: names::Names,
     membership: membership::Membership,
     packets: packets::Packets,
@@ -316,6 +322,7 @@ impl Checks {
             return Some(found);
         }
         let found = self.accidents.see(world, cx, observed).or(self.old_news.see(world, cx, observed));
+        let found = found.or(self.lifecycle.see(world, cx, observed, || self.liveness.is_healing(world)));
         if let Some(found) = found.filter(|_| !self.tainted.any()) {
             return Some(found);
         }

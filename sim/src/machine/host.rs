@@ -408,7 +408,7 @@ impl<R> Host<R> {
     pub(crate) fn number_run(&mut self, now: Time) {
         if self.config.registry.enabled {
             let millis = self.clock.time_of_day(now).as_millis() as u64;
-            Arc::make_mut(&mut self.config).registry.generation = millis + u64::from(self.life) + 1;
+            Arc::make_mut(&mut self.config).registry.assign_generation(millis + u64::from(self.life) + 1);
         }
     }
 

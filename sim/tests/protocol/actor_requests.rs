@@ -108,14 +108,14 @@ fn requests_and_responses_have_size_limits() {
 fn open_requests_are_limited_and_free_their_slots() {
     let mut cluster = peers();
     for round in 0..2 {
-        // The third exceeds the limit for one member, the fifth that for all.
+        // The third exceeds the limit for one member, the fifth that for all. Both wait until they time out.
         for member in ["n0", "n0", "n0", "n1", "n2"] {
             cluster.call(0, (member, "silence".into(), secs(1)));
         }
         cluster.run(secs(2));
         let outcomes: Vec<_> =
             cluster.actor(0).outcomes[5 * round..].iter().map(|(_, it)| kind(it)).collect();
-        assert_eq!(outcomes, ["Refused", "Refused", "AnswerLost", "AnswerLost", "AnswerLost"]);
+        assert_eq!(outcomes, ["AnswerLost", "AnswerLost", "Refused", "Refused", "AnswerLost"]);
     }
     assert!(cluster.actor(2).senders.is_empty());
 }

@@ -20,6 +20,7 @@ mod intents;
 mod join;
 mod large;
 mod leave;
+pub(crate) mod lifecycle;
 mod names;
 mod order;
 mod owners;

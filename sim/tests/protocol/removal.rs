@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use tidings_core::{Command, CommandError, MemberEventKind, RemovalReport, Reply, Status};
-use tidings_sim::{Cluster, HostId, each_seed};
+use tidings_sim::{Cluster, HostId, address, each_seed};
 
-use crate::protocol::{assert_never_reported, cut_datagrams, draw, force_leave, ms, node, secs};
+use crate::protocol::{assert_never_reported, cut_datagrams, draw, force_leave, ms, node, secs, wire};
 
 fn removal(node: &str, prune: bool) -> Command {
     Command::Remove { node: node.into(), prune }
@@ -256,4 +256,15 @@ fn whatever_happens_all_members_agree_after_the_last_removal() {
         cluster.eventually(secs(900), settled);
         cluster.run(secs(120)).assert(settled);
     });
+}
+
+#[test]
+fn a_prune_by_serf_takes_effect_while_a_removal_waits() {
+    let mut cluster = Cluster::lan(4).start();
+    cluster.crash(3).command(0, removal("n3", false));
+    cluster.eventually(secs(60), |c| c.all_hold(3, Some(Status::Left)));
+    // Serf knows only the time of the first intent, because the repeats went to the member itself.
+    let time = cluster.member(1, 3).unwrap().status_ltime().0 + 1;
+    cluster.inject(address(1), 0, &wire::leave_intent("n3", time, true));
+    cluster.run(secs(60)).assert(|c| c.all_hold(3, None));
 }

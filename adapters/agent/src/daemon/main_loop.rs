@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::signals::{self, AgentSignal, Signals};
 use super::{Agent, telemetry};
-use crate::config::{AgentConfig, Flags, RegistryConfig, ReloadableConfig, Settings};
+use crate::config::{AgentConfig, Flags, RegistryConfig, ReloadableConfig, Settings, StoreConfig};
 use crate::joining::{mdns, retry};
 use crate::log::{Console, Format, Level, Log};
 use crate::util::task;
@@ -136,11 +136,7 @@ impl MainLoop<'_> {
     async fn exit_on(&self, signal: AgentSignal, agent: &Agent, signals: &mut Signals) -> Exit {
         self.outputs.out.headline(&format!("Caught signal: {}", signal.name()));
         agent.parts.stop_watches();
-        let graceful = match signal {
-            AgentSignal::Interrupt => !self.live.skip_leave_on_interrupt,
-            _ => self.live.leave_on_terminate,
-        };
-        if !graceful {
+        if !is_graceful(signal, &self.live) {
             // Before the announcement, so that the wait does not count against the time for the restart.
             self.wait_for_handlers(agent, signals).await;
             // Best effort: without the announcement, the members treat the restart as a crash.
@@ -158,12 +154,10 @@ impl MainLoop<'_> {
                 agent.process.left().await;
             }
         };
-        // A longer propagation delay extends the time-out.
-        let timeout = LEAVE_TIME + self.config.core.leave.propagate_delay.saturating_sub(LEAVE_DELAY);
         task::select! {
             () = leave => {}
             () = another_signal(signals) => return Exit { status: 1, left: false },
-            () = tokio::time::sleep(timeout) => return Exit { status: 1, left: false },
+            () = tokio::time::sleep(leave_timeout(self.config)) => return Exit { status: 1, left: false },
         }
         self.wait_for_handlers(agent, signals).await;
         Exit { status: 0, left: true }
@@ -206,6 +200,39 @@ impl MainLoop<'_> {
                 self.log.warn("agent", format_args!("{text}"));
             }
         }
+    }
+}
+
+/// Whether this signal makes the agent leave.
+fn is_graceful(signal: AgentSignal, live: &ReloadableConfig) -> bool {
+    match signal {
+        AgentSignal::Interrupt => !live.skip_leave_on_interrupt,
+        _ => live.leave_on_terminate,
+    }
+}
+
+fn leave_timeout(config: &AgentConfig) -> Duration {
+    let leave = &config.core.leave;
+    // The handover of the catalog records may wait this long for a peer that does not respond.
+    let handover = if config.registry.is_on() { leave.broadcast_timeout } else { Duration::ZERO };
+    LEAVE_TIME + handover + leave.propagate_delay.saturating_sub(LEAVE_DELAY)
+}
+
+/// Handles SIGINT or SIGTERM during the first join, when a seed may already list this agent. Returns whether it has left.
+pub(crate) async fn leave_during_join(
+    signal: AgentSignal,
+    agent: &Agent,
+    config: &AgentConfig,
+    signals: &mut Signals,
+) -> bool {
+    if !is_graceful(signal, &config.live)
+        || config.registry.store.as_ref().is_some_and(StoreConfig::is_on_disk)
+    {
+        return false;
+    }
+    task::select! {
+        left = tokio::time::timeout(LEAVE_TIME, agent.control().leave_at_once()) => matches!(left, Ok(Ok(()))),
+        () = another_signal(signals) => false,
     }
 }
 

@@ -219,6 +219,9 @@ impl Connection<'_> {
 async fn join(control: Control, addresses: Vec<String>, replay: bool) -> Done {
     let (num, error) = match control.join(addresses, replay).await {
         Ok(joined) => (i64::try_from(joined.contacted).unwrap_or(i64::MAX), String::new()),
+        Err(Error::Command(CommandError::JoinAfterLeave)) => {
+            (0, "Serf can't Join after Leave or Shutdown".to_owned())
+        }
         Err(error) => (0, error.to_string()),
     };
     Done { error, body: encoded(&JoinResponse { num }), ..Done::default() }

@@ -21,7 +21,7 @@ use crate::config::{
 };
 pub use crate::daemon::Agent;
 pub use crate::daemon::error::{Interface, Refused, ReloadError, ServicesError, StartError};
-use crate::daemon::main_loop::{MainLoop, Outputs};
+use crate::daemon::main_loop::{MainLoop, Outputs, leave_during_join};
 use crate::daemon::signals::{self, AgentSignal, Signals};
 use crate::log::{Console, Format, Level, Log, Syslog};
 pub use crate::persist::DataError;
@@ -198,7 +198,7 @@ async fn start_and_run(flags: &Flags, settings: Settings, outputs: &Outputs) -> 
     tokio::select! {
         biased;
         () = address::prepare_network(&mut config, console) => {}
-        () = termination(&mut signals) => return Ok(signals::exit_status()),
+        _ = termination(&mut signals) => return Ok(signals::exit_status()),
     }
     let agent =
         match Agent::start_on(address::followed_interface(&settings), false, &config, log.clone()).await {
@@ -217,8 +217,9 @@ async fn start_and_run(flags: &Flags, settings: Settings, outputs: &Outputs) -> 
         let seeds = SeedList::validated(config.start_join.clone());
         let joined = tokio::select! {
             joined = agent.control().join_by(JoinMethod::StartJoin, seeds, replay) => joined,
-            () = termination(&mut signals) => {
-                agent.shutdown(false).await;
+            signal = termination(&mut signals) => {
+                let has_left = leave_during_join(signal, &agent, &config, &mut signals).await;
+                agent.shutdown(has_left).await;
                 return Ok(signals::exit_status());
             }
         };
@@ -272,6 +273,10 @@ fn check_start_join(settings: &Settings) -> Result<(), StartError> {
 }
 
 /// Waits for a signal that ends the agent.
-async fn termination(signals: &mut Signals) {
-    while !matches!(signals.next().await, AgentSignal::Interrupt | AgentSignal::Terminate) {}
+async fn termination(signals: &mut Signals) -> AgentSignal {
+    loop {
+        if let signal @ (AgentSignal::Interrupt | AgentSignal::Terminate) = signals.next().await {
+            return signal;
+        }
+    }
 }

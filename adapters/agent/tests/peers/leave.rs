@@ -1,8 +1,11 @@
 //! Leaving, dying and returning, seen from both programs.
 
+use std::net::TcpListener;
+
 use crate::peers::harness::{
     Agent, BOTH, Program, Serf, Tidings, all_alive, all_see, serf_is_here, wait_until,
 };
+use crate::support::{own_addr, start_tidings};
 
 /// Two that stay, one of each program, and one that goes.
 ///
@@ -130,5 +133,28 @@ fn the_living_refuse_to_be_forced_out() {
         let outcome = agent.run_command(Tidings, &["force-leave", other]);
         assert_eq!((outcome.status, outcome.stdout.as_str()), (Some(status), ""), "{outcome:?}");
         all_alive(&all.each_ref());
+    }
+}
+
+#[test]
+fn an_agent_that_is_stopped_during_its_first_join_leaves() {
+    if !serf_is_here() {
+        return;
+    }
+    for (program, flag) in
+        [(Serf, "-join"), (Tidings, "-join"), (Serf, "-retry-join"), (Tidings, "-retry-join")]
+    {
+        let (seed, dir) = (Agent::start(program, "seed", &[]), tempfile::tempdir().unwrap());
+        std::fs::write(dir.path().join("c.json"), r#"{"leave_on_terminate": true}"#).unwrap();
+        // A second seed that never responds keeps the join in progress.
+        let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+        let mut words = ["agent", "-node=goes", "-config-file=c.json"].map(String::from).to_vec();
+        words.extend(["-bind", "-rpc-addr"].map(|flag| format!("{flag}={}", own_addr())));
+        words.extend([seed.gossip, silent.local_addr().unwrap()].map(|addr| format!("{flag}={addr}")));
+        let goes = start_tidings(dir.path(), &words);
+        seed.wait_for("EventMemberJoin: goes", 1);
+        goes.signal("TERM");
+        goes.end();
+        all_see(&[&seed], &[("seed", "alive"), ("goes", "left")]);
     }
 }

@@ -18,7 +18,9 @@
 //!
 //! Each frame is sent as `84, length, frame`.
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use crate::error::Malformed;
 use crate::registry::interner::Interner;
@@ -108,12 +110,25 @@ impl<'a> Frame<'a> {
 
 /// Reads updates to the end of the bytes.
 pub(crate) fn read_updates(bytes: &[u8], seed: u64, texts: &mut Interner) -> Result<Vec<Update>, Malformed> {
+    Ok(read_timed_updates(bytes, seed, texts)?.0)
+}
+
+/// Also returns how long the properties with a TTL have left, by digest.
+pub(crate) fn read_timed_updates(
+    bytes: &[u8],
+    seed: u64,
+    texts: &mut Interner,
+) -> Result<(Vec<Update>, BTreeMap<u64, Duration>), Malformed> {
     let mut reader = Reader::new(bytes);
-    let mut updates = Vec::new();
+    let (mut updates, mut times_left) = (Vec::new(), BTreeMap::new());
     while !reader.is_empty() {
-        updates.push(Update::decode(&mut reader, seed, texts)?);
+        let (update, left) = Update::decode_timed(&mut reader, seed, texts)?;
+        if let (Update::Put(record), Some(left)) = (&update, left) {
+            times_left.insert(record.digest(), left);
+        }
+        updates.push(update);
     }
-    Ok(updates)
+    Ok((updates, times_left))
 }
 
 #[cfg(test)]

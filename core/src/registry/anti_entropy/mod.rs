@@ -2,4 +2,6 @@
 
 pub(crate) mod baseline;
 pub(crate) mod frames;
+pub(crate) mod handover;
+pub(crate) mod receipt;
 pub(crate) mod sync;

@@ -44,6 +44,8 @@ const FIRST_SYNC_TRIES: u32 = 16;
 const INCOMPLETE_PEERS_MAX: usize = 16;
 /// The delay before the next session grows by this much with each such peer.
 const INCOMPLETE_BACKOFF: Duration = Duration::from_millis(100);
+/// A node that is its own only seed may have restarted. Its cluster gets this many probe intervals to find it.
+const FIRST_MEMBER_PROBES: u32 = 5;
 /// Bytes of a digest.
 const DIGEST: usize = 8;
 
@@ -75,13 +77,31 @@ impl Registry {
         self.sync.compared
     }
 
+    pub(crate) const fn is_synced(&self) -> bool {
+        self.sync.compared || self.sync.is_first_member
+    }
+
+    /// A round of the seed search has ended.
+    pub(crate) fn on_seeds_tried(&self, cx: &mut Context, found_only_itself: bool) {
+        if !found_only_itself {
+            cx.timers.cancel(&Key::FirstMember);
+        } else if !self.is_synced() && !cx.timers.is_set(&Key::FirstMember) {
+            cx.timers
+                .set(Key::FirstMember, cx.now + cx.config.probe.interval.saturating_mul(FIRST_MEMBER_PROBES));
+        }
+    }
+
+    pub(crate) fn on_first_member_due(&mut self, swim: &Swim) {
+        self.sync.is_first_member = !swim.others_alive();
+    }
+
     /// Records of absent owners are missing here. Only a session that this node opens from now on brings them.
     pub(crate) fn expect_absent_records(&mut self) {
         self.sync.absent = AbsentRecords::Missing;
     }
 
     pub(crate) fn report_first_sync(&mut self, cx: &mut Context) {
-        if self.sync.compared && !self.sync.is_reported {
+        if self.is_synced() && !self.sync.is_reported {
             self.sync.is_reported = true;
             cx.event(Event::Synced {});
         }
@@ -225,13 +245,16 @@ impl Registry {
             return self.on_remote_write(cx, swim, id, updates);
         }
         let accepted = self.sync.sessions.keys().filter(|id| id.is_accepted()).count();
-        if accepted >= ACCEPTED_MAX || swim.own_name.is_in_doubt() {
+        let is_comparison = matches!(Frame::decode(message), Ok(Frame::Hello { .. }));
+        // A leaving node must not confirm the handover of another one.
+        let is_leaving = is_comparison && self.sync.handover.is_some();
+        if accepted >= ACCEPTED_MAX || swim.own_name.is_in_doubt() || is_leaving {
             // The peer tries another member.
             return swim.drop_stream(cx, id);
         }
         swim.streams.set_purpose(id, Purpose::Registry);
         self.sync.sessions.insert(id, SyncSession::accept());
-        if self.sync.is_catching_up() && matches!(Frame::decode(message), Ok(Frame::Hello { .. })) {
+        if self.sync.is_catching_up() && is_comparison {
             send(cx, swim, id, &Frame::Incomplete.encode(), false);
         }
         self.on_frame(cx, swim, id, message);
@@ -259,7 +282,13 @@ impl Registry {
             }
         };
         self.on_session_updates(cx, swim, peer, &updates, &mut session);
-        let close = session.advance(&self.table, &mut out);
+        let close = session.advance(&self.table, &|record| self.time_left(cx, record), &mut out);
+        if matches!(
+            Frame::decode(message),
+            Ok(Frame::Credit | Frame::More(_) | Frame::Updates { last: false, .. })
+        ) {
+            self.on_transfer_progress(cx, id);
+        }
         self.sync.sessions.insert(id, session);
         out.iter().for_each(|message| send(cx, swim, id, message, false));
         if close {
@@ -283,6 +312,12 @@ impl Registry {
 
     fn on_session_ended(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId, complete: bool) {
         let session = self.sync.sessions.remove(&id);
+        if let Some(session) = &session {
+            self.continue_handover(cx, swim, id, session, complete);
+            if complete && (session.has_accepted_comparison || self.sync.current == Some(id)) {
+                self.own.on_compared(cx, &mut self.table);
+            }
+        }
         // Records flow both ways, so it does not matter which side opened the session.
         // But the records of unknown members are held back, so this node must have received a member list.
         self.sync.compared |= complete

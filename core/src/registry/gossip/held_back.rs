@@ -75,6 +75,11 @@ impl HeldBack {
         }
     }
 
+    /// Records that an update of this owner was dropped instead of held back.
+    pub(crate) fn miss(&mut self, owner: Text) {
+        self.missed.add(owner);
+    }
+
     /// Takes out the updates of an owner that is a member now. Returns them, and whether others of that owner
     /// were dropped or are too old.
     pub(crate) fn release(&mut self, now: Time, owner: &str) -> (Vec<Update>, bool) {

@@ -26,8 +26,10 @@ impl Registry {
                 Some(_) if key.kind == Kind::Node => {
                     _ = self.own.release_node(cx, &mut self.table, &key.node)
                 }
-                // The property has expired while this node's clock stood still.
-                Some(record) if record.ttl().is_some() => self.own.erase(cx, &mut self.table, key.clone()),
+                Some(record) if record.ttl().is_some() => {
+                    self.on_expired_at_peer(cx, &key.id);
+                    return self.table.newer_than(&update).map_or(MergeResult::Known, MergeResult::Stale);
+                }
                 _ => {}
             }
             self.own.reassert(cx, &mut self.table, &update);

@@ -105,8 +105,7 @@ impl Registry {
             // This is probably a record of the name's holder, which must not be corrected.
             return MergeResult::Known;
         }
-        // Of a name that is claimed at two addresses, these may be records of either host.
-        if !is_member(swim, owner) || swim.conflicts.is_open(owner) {
+        if is_held_back(swim, owner) {
             self.held_back.push(cx.now, update.clone());
             return MergeResult::Known;
         }
@@ -174,11 +173,27 @@ impl Registry {
     ) {
         // Of hundreds of updates at once, no state between them is worth sharing.
         let pool = self.table.pool.take();
+        let mut has_aged = false;
         for update in updates {
+            let left = match update {
+                Update::Put(record) => session.times_left.get(&record.digest()).map(|left| (record, *left)),
+                Update::Delete(..) => None,
+            };
+            // Neither gossip nor the held-back updates carry the time left, so they would restart the TTL.
+            let is_aged = left.is_some_and(|(record, left)| record.has_aged(left));
+            if is_aged && is_held_back(swim, &update.key().owner) {
+                self.held_back.miss(update.key().owner.clone());
+                continue;
+            }
             match self.on_update(cx, swim, from, update) {
                 MergeResult::Applied(old) => {
                     session.applied += 1;
-                    if session.applied <= FORWARDED_MAX || is_restart(old.as_ref(), update) {
+                    if let Some((record, left)) = left {
+                        self.expire_after(cx, record, left);
+                    }
+                    if is_aged {
+                        has_aged = true;
+                    } else if session.applied <= FORWARDED_MAX || is_restart(old.as_ref(), update) {
                         self.broadcast(cx, swim, update, false);
                     }
                     if session.applied == FORWARDED_MAX + 1 {
@@ -188,6 +203,9 @@ impl Registry {
                 MergeResult::Stale(latest) => session.reply(latest),
                 MergeResult::Known | MergeResult::Full => {}
             }
+        }
+        if has_aged {
+            self.plan_follow_ups(cx);
         }
         self.table.share(pool);
         self.publish(cx, swim);
@@ -251,6 +269,11 @@ impl Registry {
 fn is_restart(old: Option<&Record>, update: &Update) -> bool {
     let (Some(old), Update::Put(new)) = (old, update) else { return false };
     new.node().is_some() && !new.key().is_external() && old.stamp().generation < new.stamp().generation
+}
+
+fn is_held_back(swim: &Swim, owner: &str) -> bool {
+    // Of a name that is claimed at two addresses, these may be records of either host.
+    !is_member(swim, owner) || swim.conflicts.is_open(owner)
 }
 
 /// Whether records of this owner are merged.

@@ -80,7 +80,7 @@ impl Side<'_> {
                 self.session.reply(better);
             }
         }
-        self.closed = self.session.advance(self.table, &mut out);
+        self.closed = self.session.advance(self.table, &|_| None, &mut out);
         out
     }
 }
@@ -266,11 +266,11 @@ fn a_fetch_returns_known_records_and_skips_unknown_ones() {
     let (mut texts, mut out) = (Interner::new(1), vec![]);
     let fetch = session.take_opening().unwrap();
     answering.on_frame(&fetch, &mut holder, &mut texts, &mut out).unwrap();
-    assert!(!answering.advance(&holder, &mut out));
+    assert!(!answering.advance(&holder, &|_| None, &mut out));
     let [records] = &out[..] else { panic!("{} frames", out.len()) };
     let mut none = vec![];
     let updates = session.on_frame(records, &mut fetcher, &mut texts, &mut none).unwrap();
-    assert!(session.advance(&fetcher, &mut none) && session.is_over() && none.is_empty());
+    assert!(session.advance(&fetcher, &|_| None, &mut none) && session.is_over() && none.is_empty());
     assert_eq!(updates, [service(5, "i2", 1), deleted("i3", 2)]);
     updates
         .into_iter()
@@ -316,7 +316,7 @@ fn no_bytes_do_harm(frames: Vec<(u8, Vec<u8>)>) {
             let frame = [&[kind % 11][..], body].concat();
             let mut out = vec![];
             let _ = session.on_frame(&frame, &mut a, &mut Interner::new(1), &mut out);
-            let _ = session.advance(&a, &mut out);
+            let _ = session.advance(&a, &|_| None, &mut out);
             assert!(out.iter().all(|frame| frame.len() <= REGISTRY_FRAME_MAX));
         }
     }

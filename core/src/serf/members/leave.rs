@@ -1,61 +1,97 @@
-//! Graceful leave: gossips a leave intent, then SWIM's dead message, and waits for each to spread
-//! (`core/docs/serf.md#leaving`).
+//! The announcements of a graceful leave: a leave intent, then SWIM's dead message. `node/leave.rs` decides when they may
+//! be sent (`core/docs/serf.md#leaving`).
 
 use crate::command::{CommandError, Reply, Token};
 use crate::context::Context;
-use crate::serf::{Leaving, Serf, Wait, reply, user_message};
+use crate::serf::departures::shares_departures;
+use crate::serf::{LeaveOutcome, Leaving, Serf, Wait, reply, user_message};
 use crate::swim::Swim;
 use crate::swim::spreading::gossip::Class;
-use crate::timers::Tick;
+use crate::time::Time;
+use crate::timers::{Key, Tick};
 use crate::wire::serf_message::Leave;
 
 impl Serf {
-    pub(crate) fn leave(&mut self, cx: &mut Context, swim: &mut Swim, token: Token) {
-        match self.leaving {
-            Leaving::No => {}
-            Leaving::Left => return reply(cx, token, Ok(Reply::Done)),
-            _ => return reply(cx, token, Err(CommandError::LeaveInProgress)),
-        }
-        if swim.own_name.is_in_doubt() {
-            // Peers would apply the leave to the member that holds the name.
-            (self.leaving, swim.leaving) = (Leaving::Left, true);
-            self.update_snapshot(cx, |snapshot, now| snapshot.leave(now));
-            return reply(cx, token, Ok(Reply::Done));
-        }
+    pub(crate) fn announce_leave(&mut self, cx: &mut Context, swim: &mut Swim, token: Token) {
         self.leaving = Leaving::Intent(token);
         self.update_snapshot(cx, |snapshot, now| snapshot.leave(now));
+        if !self.send_leave_intent(cx, swim, Some(Wait::Leave)) {
+            self.leave_on(cx, swim);
+        }
+    }
+
+    /// Returns whether there was a member to send it to.
+    fn send_leave_intent(&mut self, cx: &mut Context, swim: &mut Swim, wait: Option<Wait>) -> bool {
         let me = swim.me.clone();
         let leave = Leave { ltime: self.clocks.member.now(), node: &me, prune: false };
         self.clocks.member.increment();
         self.on_leave_intent(cx, swim, &leave);
         if !swim.others_alive() {
-            return self.leave_on(cx, swim);
+            return false;
         }
-        let waiter = self.wait(cx, Wait::Leave);
-        self.broadcast(cx, swim, Class::Intent, user_message(|out| leave.encode(out)), Some(waiter));
+        let waiter = wait.map(|wait| self.wait(cx, wait));
+        self.broadcast(cx, swim, Class::Intent, user_message(|out| leave.encode(out)), waiter);
+        true
     }
 
-    /// Advances the leave to its next stage.
+    /// The intent of a node that has just returned can overtake its alive message, which then cancels the intent.
+    pub(crate) fn repeat_leave_intent(&mut self, cx: &mut Context, swim: &mut Swim) {
+        self.send_leave_intent(cx, swim, None);
+    }
+
+    pub(crate) fn announce_dead(&mut self, cx: &mut Context, swim: &mut Swim, token: Token) {
+        self.leaving = Leaving::Dead(token);
+        let others = swim.others_alive();
+        let waiter = others.then(|| self.wait(cx, Wait::Leave));
+        swim.leave(cx, waiter);
+        if !others {
+            self.leave_on(cx, swim);
+        }
+    }
+
+    /// Advances the leave when a broadcast is done or its timer has expired.
     pub(crate) fn leave_on(&mut self, cx: &mut Context, swim: &mut Swim) {
+        let has_registry = cx.config.registry.enabled;
         match self.leaving {
-            Leaving::Intent(token) => {
-                self.leaving = Leaving::Dead(token);
-                let others = swim.others_alive();
-                let waiter = others.then(|| self.wait(cx, Wait::Leave));
-                swim.leave(cx, waiter);
-                if !others {
-                    self.leave_on(cx, swim);
+            Leaving::Joining(token) => {
+                self.leave_unannounced(cx, swim, token, LeaveOutcome::Unconfirmed);
+                if !swim.own_name.is_in_doubt() {
+                    self.send_leave_intent(cx, swim, None);
+                    swim.leave(cx, None);
                 }
             }
+            Leaving::Intent(token) if has_registry => self.leaving = Leaving::HandingOver(token),
+            Leaving::Intent(token) => self.announce_dead(cx, swim, token),
             Leaving::Dead(token) => {
                 self.leaving = Leaving::Settling(token);
-                cx.timers.set_tick(Tick::Leave, cx.now + cx.config.leave.propagate_delay);
+                let delay = cx.config.leave.propagate_delay;
+                cx.timers.set_tick(Tick::Leave, cx.now + delay);
+                let is_new = cx.timers.is_set(&Key::Young) || cx.timers.tick(Tick::AfterJoin) != Time::MAX;
+                if is_new && swim.others_alive() && shares_departures(&cx.config) {
+                    cx.timers.set(Key::RepeatLeave, cx.now + delay / 2);
+                }
             }
-            Leaving::Settling(token) => {
-                self.leaving = Leaving::Left;
-                reply(cx, token, Ok(Reply::Done));
-            }
-            Leaving::No | Leaving::Left => {}
+            Leaving::Settling(token) if has_registry => self.leaving = Leaving::Closing(token),
+            Leaving::Settling(token) => self.finish_leave(cx, token, LeaveOutcome::Done),
+            Leaving::No | Leaving::HandingOver(_) | Leaving::Closing(_) | Leaving::Left(_) => {}
         }
+    }
+
+    pub(crate) fn leave_unannounced(
+        &mut self,
+        cx: &mut Context,
+        swim: &mut Swim,
+        token: Token,
+        outcome: LeaveOutcome,
+    ) {
+        swim.leaving = true;
+        self.update_snapshot(cx, |snapshot, now| snapshot.leave(now));
+        self.finish_leave(cx, token, outcome);
+    }
+
+    pub(crate) fn finish_leave(&mut self, cx: &mut Context, token: Token, outcome: LeaveOutcome) {
+        self.leaving = Leaving::Left(outcome);
+        let is_done = outcome == LeaveOutcome::Done;
+        reply(cx, token, if is_done { Ok(Reply::Done) } else { Err(CommandError::LeaveUnconfirmed) });
     }
 }

@@ -381,7 +381,11 @@ impl Serf {
         }
         let may_live = |status: &Status| matches!(status, Status::Alive | Status::Leaving);
         leave.prune = removal.prune && there.is_none() && !differ.iter().any(|(_, status)| may_live(status));
-        self.on_leave_intent(cx, swim, &leave);
+        // Raising the status time only here would make this node ignore another member's prune.
+        let status = swim.members.get(name).map(Member::status);
+        if leave.prune || !matches!(status, Some(Status::Leaving | Status::Left)) {
+            self.on_leave_intent(cx, swim, &leave);
+        }
         let bytes = user_message(|out| leave.encode(out));
         let others =
             differ.iter().filter(|(member, status)| *status != Status::Leaving && *member != swim.me);

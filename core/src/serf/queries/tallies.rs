@@ -94,7 +94,7 @@ impl Tally for NameVote {
         swim.name_vote_running = false;
         let NameVote { responses, matching } = *self;
         if matching < responses / 2 + 1 && !bug!(cx, NeverYields) {
-            swim.own_name.doubt(cx);
+            swim.lose_own_name(cx);
             cx.event(Event::NameLost { matching, responses });
         } else {
             swim.confirm_own_name();

@@ -101,6 +101,11 @@ impl Transfers {
 }
 
 impl Serf {
+    /// Whether a response to a query waits for a stream, or is on one.
+    pub(crate) fn is_responding(&self) -> bool {
+        self.large.as_ref().is_some_and(|large| large.transfers.answer_bytes > 0)
+    }
+
     /// Sends a message on a stream, now or when others are done. Without room it is dropped.
     pub(crate) fn transfer(&mut self, cx: &mut Context, swim: &mut Swim, transfer: Transfer) {
         if !self.large.get_or_insert_default().transfers.push(cx.now, transfer) {

@@ -19,6 +19,8 @@ use crate::swim::{Notice, Swim};
 #[derive(Clone, Debug, Default)]
 pub(crate) struct OwnName {
     standing: Standing,
+    /// The node has lost a vote, and has not won the name back.
+    is_lost: bool,
     /// The latest claim to the name from another address.
     rival: Option<Box<Claim>>,
 }
@@ -41,6 +43,10 @@ impl OwnName {
         self.standing == Standing::InDoubt
     }
 
+    pub(crate) const fn is_lost(&self) -> bool {
+        self.is_lost
+    }
+
     /// Another address claims the name, and is about to be pinged.
     pub(super) fn on_rival(&mut self, cx: &Context, claim: Claim) {
         if cx.config.registry.enabled {
@@ -51,7 +57,7 @@ impl OwnName {
         }
     }
 
-    pub(crate) fn doubt(&mut self, cx: &Context) {
+    fn doubt(&mut self, cx: &Context) {
         if cx.config.registry.enabled && !bug!(cx, PublishesAsDuplicate) {
             self.standing = Standing::InDoubt;
         }
@@ -66,8 +72,23 @@ impl Swim {
         }
     }
 
+    /// The rival has responded. If it had the name first, this node owns no keys, even before the vote has ended.
+    pub(crate) fn on_rival_alive(&mut self) {
+        if self.own_name.is_in_doubt() {
+            self.members.set_duplicate(true);
+        }
+    }
+
+    pub(crate) fn lose_own_name(&mut self, cx: &Context) {
+        self.own_name.doubt(cx);
+        self.own_name.is_lost = true;
+        self.members.set_duplicate(true);
+    }
+
     /// The rival is gone, or this node has won the vote.
     pub(crate) fn confirm_own_name(&mut self) {
+        self.own_name.is_lost = false;
+        self.members.set_duplicate(false);
         if self.own_name.is_in_doubt() {
             self.own_name.standing = Standing::Held;
             self.notices.push(Notice::OwnNameConfirmed);

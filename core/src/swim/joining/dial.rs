@@ -47,9 +47,15 @@ impl Swim {
     }
 
     fn open_stream(&mut self, cx: &mut Context, id: StreamId, to: SocketAddr, purpose: Purpose, until: Time) {
-        self.streams
-            .open
-            .insert(id, Stream { peer: to, purpose, decoder: Box::new(FrameDecoder::new(Side::Dialled)) });
+        self.streams.open.insert(
+            id,
+            Stream {
+                peer: to,
+                purpose,
+                is_connected: false,
+                decoder: Box::new(FrameDecoder::new(Side::Dialled)),
+            },
+        );
         cx.timers.set(Key::Stream(id), until);
         cx.metrics.streams_dialled += 1;
         cx.stream(id, StreamAction::Connect { to });
@@ -86,7 +92,9 @@ impl Swim {
         }
         self.streams.accepted += 1;
         let decoder = Box::new(FrameDecoder::new(Side::Accepted));
-        self.streams.open.insert(id, Stream { peer: from, purpose: Purpose::Accepted, decoder });
+        self.streams
+            .open
+            .insert(id, Stream { peer: from, purpose: Purpose::Accepted, is_connected: false, decoder });
         cx.timers.set(Key::Stream(id), cx.now + cx.config.stream.timeout);
     }
 

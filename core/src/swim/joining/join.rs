@@ -16,7 +16,7 @@ use crate::swim::joining::join_table::{
     JOINS_MAX, Join, JoinId, JoinOutcome, JoinRequest, JoinStep, OldEvents,
 };
 use crate::swim::joining::reconnect::FormerMember;
-use crate::swim::joining::streams::Purpose;
+use crate::swim::joining::streams::{Purpose, Stream};
 use crate::swim::{Notice, Swim};
 use crate::timers::Key;
 
@@ -35,6 +35,15 @@ impl Swim {
             OldEvents::SkipIfNew => self.is_new,
         };
         self.joins.joins.values().any(skips) && self.members.trie().live() <= 1
+    }
+
+    /// Whether a cluster may list this node although the node cannot gossip to it yet: the reply to its state has not
+    /// arrived, or it is still testing whether its name is free.
+    pub(crate) fn is_being_introduced(&self) -> bool {
+        let awaits_reply =
+            |it: &Stream| it.is_connected && matches!(it.purpose, Purpose::Join { .. } | Purpose::Reconnect);
+        !self.others_alive() && self.streams.open.values().any(awaits_reply)
+            || self.own_name.is_in_doubt() && self.is_name_contested()
     }
 
     /// Whether the user events in a peer's state count as old. `join`: the join that asked for the state, if any.

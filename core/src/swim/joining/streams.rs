@@ -55,6 +55,8 @@ impl Purpose {
 pub(crate) struct Stream {
     pub(crate) peer: SocketAddr,
     pub(crate) purpose: Purpose,
+    /// This node has dialed the stream, and the peer has accepted it.
+    pub(crate) is_connected: bool,
     /// What has arrived of the peer's message.
     pub(crate) decoder: Box<FrameDecoder>,
 }

@@ -50,7 +50,7 @@ pub(crate) struct Members {
     /// Members SWIM knows: every state but forgotten.
     known: usize,
     /// Members by status.
-    statuses: [usize; 5],
+    statuses: [u32; 5],
     departed: BTreeMap<Name, Departed>,
     /// Dead members that still get gossip.
     recently_dead: Vec<Name>,
@@ -94,12 +94,16 @@ impl Members {
     /// A table that starts from a view in which all members are alive.
     pub(crate) fn converged(view: &View, me: Name) -> Self {
         let mut statuses = [0; 5];
-        statuses[Status::Alive as usize] = view.len();
+        statuses[Status::Alive as usize] = view.len() as u32;
         Members { view: view.seen_by(me.clone()), known: view.len(), statuses, ..Self::new(0, me) }
     }
 
     pub(crate) const fn view(&self) -> &View {
         &self.view
+    }
+
+    pub(crate) const fn set_duplicate(&mut self, is_duplicate: bool) {
+        self.view.is_duplicate = is_duplicate;
     }
 
     /// Everything in the table.
@@ -128,7 +132,7 @@ impl Members {
 
     /// How many members there are of a status.
     pub(crate) fn with_status(&self, status: Status) -> usize {
-        self.statuses[status as usize]
+        self.statuses[status as usize] as usize
     }
 
     /// How many members the Serf layer knows.

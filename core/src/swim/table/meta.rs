@@ -124,6 +124,11 @@ pub(crate) fn takes_requests(meta: &[u8]) -> bool {
     marked(meta).is_some_and(|rest| rest.first().is_some_and(|version| *version >= REQUESTS))
 }
 
+/// Whether the tags in this meta are short enough for the registry marker.
+pub(crate) fn has_room_for_marker(meta: &[u8]) -> bool {
+    META_MAX.saturating_sub(meta.len()) > PREFIX.len() || marked(meta).is_some() || is_on_rings(meta)
+}
+
 /// Whether the member with this meta certainly keeps no registry: there is no marker, though it has room.
 pub(crate) fn is_without(meta: &[u8]) -> bool {
     let room = META_MAX.saturating_sub(meta.len()) > PREFIX.len();

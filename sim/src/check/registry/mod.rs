@@ -17,6 +17,7 @@ mod writes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use tidings_core::registry::RegistryView;
 use tidings_core::registry::check::Health;
@@ -40,6 +41,9 @@ use crate::rider::Rider;
 use crate::watch::{Observation, Violation};
 use crate::world::World;
 
+/// An owner counts in milliseconds, and each restart moves its simulated wall clock by one more.
+const TTL_ROUNDING: Duration = Duration::from_millis(100);
+
 /// The registry checkers.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Registries {
@@ -48,6 +52,8 @@ pub(super) struct Registries {
     obligations: Obligations,
     forwards: Forwards,
     duplicates: Duplicates,
+    /// When each version of a property with a TTL expires, in world time.
+    ttl_ends: BTreeMap<(Key, Stamp), Time>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -211,6 +217,16 @@ impl Registries {
         None
     }
 
+    /// A host counts the whole TTL itself, or what a peer had left of it by that peer's clock.
+    fn may_expire<R: Rider>(&self, world: &World<R>, cx: CheckContext<'_>, key: &Key, stamp: Stamp) -> bool {
+        let is_over = |end: &Time| {
+            *end <= cx.world_time + TTL_ROUNDING
+                || world.hosts().iter().any(|it| it.had_wrong_clock_since(Time::ZERO))
+        };
+        self.hosts[cx.host].has_expired(key, stamp, cx.local)
+            || self.ttl_ends.get(&(key.clone(), stamp)).is_some_and(is_over)
+    }
+
     fn decided<R: Rider>(
         &mut self,
         world: &World<R>,
@@ -233,7 +249,7 @@ impl Registries {
                 self.issued.revoked.insert(((**key).clone(), *stamp));
             }
             Decision::RecordWritten { key, stamp, digest: None }
-                if *key.owner != *cx.name && self.hosts[cx.host].has_expired(key, *stamp, cx.local) =>
+                if *key.owner != *cx.name && self.may_expire(world, cx, key, *stamp) =>
             {
                 self.issued.revoked.insert(((**key).clone(), *stamp));
             }
@@ -249,6 +265,8 @@ impl Registries {
                 self.issued.add(key, *stamp, *digest);
                 let now = world.host(cx.host).node().and_then(|node| node.registry().get(key).cloned());
                 now.iter().for_each(|record| self.issued.raise(record));
+                let ttl = now.and_then(|record| record.ttl());
+                self.ttl_ends.extend(ttl.map(|ttl| (((**key).clone(), *stamp), cx.world_time + ttl)));
                 if !healing() && !self.duplicates.contains(cx.host) {
                     self.obligations.make(world, cx, key, *stamp);
                 }

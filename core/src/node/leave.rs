@@ -1,0 +1,53 @@
+//! Orders the steps of a graceful leave that involve several layers (`core/docs/serf.md#leaving`).
+
+use crate::command::{CommandError, Token};
+use crate::context::reply;
+use crate::node::Node;
+use crate::serf::{LeaveOutcome, Leaving};
+use crate::timers::Tick;
+
+impl Node {
+    pub(super) fn leave(&mut self, token: Token) {
+        let Node { cx, serf, .. } = self;
+        match serf.leaving {
+            Leaving::No => {
+                serf.leaving = Leaving::Joining(token);
+                cx.timers.set_tick(Tick::Leave, cx.now + cx.config.leave.broadcast_timeout);
+                self.advance_leave();
+            }
+            Leaving::Left(outcome) => serf.finish_leave(cx, token, outcome),
+            _ => reply(cx, token, Err(CommandError::LeaveInProgress)),
+        }
+    }
+
+    /// Takes the steps that no longer have to wait. Called after each input during a leave.
+    pub(super) fn advance_leave(&mut self) {
+        let Node { cx, swim, serf, registry, .. } = self;
+        if let Leaving::Joining(token) = serf.leaving {
+            if swim.is_being_introduced() && !bug!(cx, LeavesWhileJoining) {
+                return;
+            }
+            cx.timers.clear_tick(Tick::Leave);
+            if swim.own_name.is_in_doubt() || swim.own_name.is_lost() {
+                // Peers would apply the leave to the member that holds the name.
+                let loses_writes = registry.as_ref().is_some_and(|it| it.has_writes());
+                let outcome = if loses_writes { LeaveOutcome::Unconfirmed } else { LeaveOutcome::Done };
+                return serf.leave_unannounced(cx, swim, token, outcome);
+            }
+            serf.announce_leave(cx, swim, token);
+            registry.iter_mut().for_each(|it| it.start_handover(cx, swim));
+        }
+        let Some(registry) = registry else { return };
+        match serf.leaving {
+            Leaving::HandingOver(token) if registry.handover_outcome().is_some() => {
+                serf.announce_dead(cx, swim, token);
+            }
+            Leaving::Closing(token) => {
+                if let Some(outcome) = registry.finish_handover(cx, swim) {
+                    serf.finish_leave(cx, token, outcome);
+                }
+            }
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! Passes the changes that SWIM reports to the layers above it.
+
+use crate::command::{CommandError, Reply};
+use crate::context::{Context, reply};
+use crate::deferred::Deferred;
+use crate::node::Node;
+use crate::serf::Serf;
+use crate::swim::joining::join_table::JoinOutcome;
+use crate::swim::{Notice, Swim};
+
+impl Node {
+    /// Passes all of SWIM's notices to the Serf layer and the registry, then gossips the registry's writes.
+    #[inline]
+    pub(crate) fn deliver_notices(&mut self) {
+        // Called after each message, usually with nothing to do.
+        if !self.swim.notices.is_empty() || self.swim.gossip.has_done() || self.registry.is_some() {
+            self.deliver_all_notices();
+        }
+    }
+
+    fn deliver_all_notices(&mut self) {
+        while !self.swim.notices.is_empty() || self.swim.gossip.has_done() {
+            let notices = core::mem::take(&mut self.swim.notices);
+            let done = self.swim.take_done();
+            for notice in notices {
+                self.on_notice(notice);
+            }
+            for waiter in done {
+                let Node { cx, swim, serf, .. } = self;
+                serf.on_broadcast_done(cx, swim, waiter, true);
+            }
+        }
+        if let Node { cx, swim, registry: Some(registry), .. } = self {
+            swim.establish_own_name();
+            registry.publish(cx, swim);
+            registry.report_properties(cx);
+            registry.report_checks(cx);
+            registry.report_first_sync(cx);
+        }
+    }
+
+    fn on_notice(&mut self, notice: Notice) {
+        let Node { cx, swim, serf, registry, requests, deferred, .. } = self;
+        if let Notice::Alive { .. } | Notice::Departed(_) | Notice::Updated(_) = notice {
+            serf.on_membership_change(cx, swim);
+        }
+        match notice {
+            Notice::Alive { name, departed_for } => {
+                serf.on_alive(cx, swim, &name, departed_for);
+                if let Some(registry) = registry {
+                    registry.on_member_alive(cx, swim, &name);
+                }
+            }
+            Notice::Departed(name) => {
+                serf.on_departed(cx, swim, &name);
+                swim.seek_if_alone(cx);
+                if let Some(registry) = registry
+                    && bug!(cx, DropsTheFailed)
+                {
+                    registry.on_member_erased(&name);
+                }
+            }
+            Notice::Updated(name) => {
+                serf.on_updated(cx, swim, &name);
+                registry.iter_mut().for_each(|it| it.orphan_if_without_registry(cx, swim, &name));
+            }
+            Notice::Left(name) => registry.iter_mut().for_each(|it| it.orphan_nodes_of(cx, &name, u64::MAX)),
+            Notice::Forgotten(name) => {
+                if let Some(registry) = registry {
+                    registry.on_member_forgotten(name);
+                }
+            }
+            Notice::Learned(name) => registry.iter_mut().for_each(|it| it.on_member_learned(cx, swim, &name)),
+            Notice::Erased(name) => registry.iter_mut().for_each(|it| it.on_member_erased(&name)),
+            Notice::Refuted => registry.iter_mut().for_each(|it| it.on_refuted(cx)),
+            Notice::OwnNameClaimed => {
+                deferred.on_name_taken(cx);
+                swim.on_rival_alive();
+                serf.on_own_name_claimed(cx, swim);
+            }
+            Notice::OwnNameConfirmed => registry.iter_mut().for_each(|it| it.on_own_name_confirmed(cx, swim)),
+            Notice::DuplicateFound(name) => {
+                registry.iter_mut().for_each(|it| it.on_duplicate_found(cx, &name))
+            }
+            Notice::ConflictResolved(name) => {
+                registry.iter_mut().for_each(|it| it.on_name_settled(cx, swim, &name))
+            }
+            Notice::JoinEnded(ended) => {
+                if let Some(registry) = registry.as_ref().filter(|_| ended.seeds) {
+                    registry.on_seeds_tried(
+                        cx,
+                        ended.itself && ended.failures.is_empty() && !swim.others_alive(),
+                    );
+                }
+                on_join_ended(cx, swim, serf, deferred, ended);
+            }
+            Notice::SessionFailed { id, peer, reason } => {
+                registry.iter_mut().for_each(|it| it.on_stream_failed(cx, swim, id, peer, &reason));
+            }
+            Notice::TransferFailed(id) => serf.on_transfer_over(cx, swim, id, true),
+            Notice::RequestFailed { id, reason } => {
+                requests.iter_mut().for_each(|it| it.on_failed(cx, swim, id, &reason));
+            }
+        }
+    }
+}
+
+fn on_join_ended(
+    cx: &mut Context,
+    swim: &mut Swim,
+    serf: &mut Serf,
+    deferred: &mut Deferred,
+    ended: JoinOutcome,
+) {
+    if ended.contacted > 0 && ended.announce && !serf.leaving.is_leaving() {
+        serf.announce_join(cx, swim);
+    }
+    if ended.seeds {
+        return swim.on_seeds_tried(cx, ended);
+    }
+    let JoinOutcome { token, contacted, itself, failures, .. } = ended;
+    if contacted > 0 {
+        return deferred.join(token, Reply::Joined { contacted, failures });
+    }
+    let result = match itself {
+        true => Err(CommandError::OnlyItself(failures)),
+        false if failures.is_empty() => Ok(Reply::Joined { contacted, failures }),
+        false => Err(CommandError::Join(failures)),
+    };
+    reply(cx, token, result);
+}

@@ -1,0 +1,105 @@
+//! Queues the outgoing requests that exceed the limits, so that a burst is slowed down instead of rejected.
+//!
+//! A request gets its ID only when its turn comes, so that it can reuse the stream that has just become idle.
+
+use alloc::collections::BTreeMap;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use bytes::Bytes;
+
+use super::state::Requests;
+use super::{REQUEST_TIME_MAX, RequestError};
+use crate::command::{CommandError, Token};
+use crate::context::{Context, reply};
+use crate::swim::Swim;
+use crate::time::Time;
+use crate::timers::Key;
+
+/// Maximum number of waiting requests, as a multiple of `requests.open_max`.
+const WAITING_FACTOR: usize = 4;
+const BYTES_MAX: usize = 64 << 20;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct WaitingRequests {
+    /// In order of arrival.
+    queue: BTreeMap<u64, Waiting>,
+    next: u64,
+    bytes: usize,
+    /// An outgoing request has ended since the queue was last checked.
+    pub(super) may_have_room: bool,
+}
+
+#[derive(Clone, Debug)]
+struct Waiting {
+    token: Token,
+    member: String,
+    body: Bytes,
+    until: Time,
+}
+
+impl WaitingRequests {
+    fn remove(&mut self, cx: &mut Context, number: u64) -> Option<Waiting> {
+        cx.timers.cancel(&Key::WaitingRequest(number));
+        self.queue.remove(&number).inspect(|it| self.bytes -= it.body.len())
+    }
+}
+
+impl Requests {
+    pub(super) fn send_or_wait(
+        &mut self,
+        cx: &mut Context,
+        swim: &mut Swim,
+        token: Token,
+        member: String,
+        body: Bytes,
+        timeout: Duration,
+    ) {
+        let Err(error) = self.send(cx, swim, token, &member, body.clone(), timeout) else { return };
+        let waiting = &mut self.waiting;
+        let has_room = waiting.queue.len() < WAITING_FACTOR * usize::from(cx.config.requests.open_max)
+            && waiting.bytes + body.len() <= BYTES_MAX;
+        if !has_room || !matches!(error, RequestError::Refused { .. }) {
+            return reply(cx, token, Err(CommandError::Request(error)));
+        }
+        let until = cx.now + timeout.min(REQUEST_TIME_MAX);
+        cx.timers.set(Key::WaitingRequest(waiting.next), until);
+        waiting.bytes += body.len();
+        waiting.queue.insert(waiting.next, Waiting { token, member, body, until });
+        waiting.next += 1;
+    }
+
+    /// Starts the oldest requests that have room now.
+    pub(crate) fn start_waiting(&mut self, cx: &mut Context, swim: &mut Swim) {
+        if !core::mem::take(&mut self.waiting.may_have_room) {
+            return;
+        }
+        // If more members than this are busy, it is the total that is at its limit.
+        let busy_max = usize::from(cx.config.requests.open_max / cx.config.requests.per_member_max.max(1));
+        let (mut busy, mut from) = (Vec::new(), 0);
+        while busy.len() <= busy_max
+            && let Some((&number, next)) =
+                self.waiting.queue.range(from..).find(|(_, it)| !busy.contains(&it.member))
+        {
+            from = number + 1;
+            let Waiting { token, member, body, until } = next.clone();
+            match self.send(cx, swim, token, &member, body, until.since(cx.now)) {
+                Ok(()) => {}
+                Err(RequestError::Refused { .. }) => {
+                    busy.push(member);
+                    continue;
+                }
+                Err(error) => reply(cx, token, Err(CommandError::Request(error))),
+            }
+            self.waiting.remove(cx, number);
+        }
+    }
+
+    pub(crate) fn on_wait_over(&mut self, cx: &mut Context, number: u64) {
+        if let Some(Waiting { token, member, .. }) = self.waiting.remove(cx, number) {
+            let reason = "it timed out while too many other requests were in progress".into();
+            reply(cx, token, Err(CommandError::Request(RequestError::Refused { member, reason })));
+        }
+    }
+}
