@@ -5,7 +5,7 @@ use tidings_core::{Actor, Config};
 use tidings_test_support::driver::actors::ActorHost;
 use tidings_test_support::driver::{Host, Hosted};
 use tidings_test_support::wait::TIMEOUT;
-use tidings_test_support::{actor_conformance, conformance};
+use tidings_test_support::{actor_conformance, conformance, promises};
 
 struct Tested;
 
@@ -32,3 +32,4 @@ impl ActorHost for Tested {
 
 conformance!(Hosted<Tested>);
 actor_conformance!(Tested);
+promises!(Tested);

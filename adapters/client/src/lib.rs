@@ -22,8 +22,10 @@
 //! ```
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 mod client;
+#[expect(clippy::disallowed_methods, reason = "it needs a real agent")]
 mod connection;
 #[cfg(feature = "discovery")]
 #[doc(hidden)]

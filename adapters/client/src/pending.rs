@@ -1,6 +1,6 @@
 //! The pending requests of a connection, by sequence number.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -77,7 +77,7 @@ enum State {
 
 #[derive(Default)]
 struct Open {
-    waiting: HashMap<u64, PendingReply>,
+    waiting: BTreeMap<u64, PendingReply>,
     /// The subscriptions stopped last. Serf's agent answers a stop at once, and sends afterwards the
     /// records that were queued before it.
     stopped: VecDeque<u64>,

@@ -1,6 +1,6 @@
 //! Networking code shared by the Tidings agent and client library.
 //!
-//! This crate is intended only for those two crates. Other programs should use a general-purpose HTTP or etcd client.
+//! This crate is intended only for the Tidings crates. Other programs should use a general-purpose HTTP or etcd client.
 //!
 //! | Module | Purpose |
 //! |---|---|
@@ -15,12 +15,16 @@
 
 pub mod dial;
 pub mod errors;
+#[cfg(feature = "clients")]
 pub mod etcd;
+#[cfg(feature = "clients")]
 pub mod grpc;
+#[cfg(feature = "clients")]
 pub mod http;
 pub mod text;
 pub mod tls;
 
 /// An `async fn` is compiled again in each crate and codegen unit that awaits it. A function that returns this type, and
 /// is neither generic nor inlined, is compiled once.
+#[cfg(feature = "clients")]
 type BoxFuture<'a, T> = std::pin::Pin<Box<dyn Future<Output = T> + Send + 'a>>;

@@ -3,6 +3,8 @@
 //! The loop must replay exactly on a simulated runtime. It therefore uses no unbiased `select!`, and keeps channels in
 //! ordered maps, because dropping a map wakes the receivers in the map's order.
 
+mod flush;
+
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -15,7 +17,7 @@ use tidings_core::{
     Answer, AnswerKind, Command, CommandError, Event, Input, Node, Output, QueryId, Reply, StreamAction,
     StreamEvent, StreamId, Time, Token,
 };
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, oneshot};
 
 use crate::accept::{Acceptor, Incoming};
 use crate::actor::{ActorWork, AnyActor};
@@ -24,6 +26,7 @@ use crate::clock::{Clock, Timer};
 use crate::completion::Completion;
 use crate::error::Error;
 use crate::events::{AnswerSender, Notice, Publisher};
+use crate::handle::changes::ChangeNotifier;
 use crate::host::{Change, Host};
 use crate::persist::Records;
 use crate::requests::Requests;
@@ -52,7 +55,7 @@ pub(crate) struct Driver<R: Runtime> {
     pub(crate) checks: Checks,
     pub(crate) between: Requests,
     pub(crate) events: Publisher,
-    pub(crate) changes: watch::Sender<()>,
+    pub(crate) changes: ChangeNotifier,
     pub(crate) requests: mpsc::Receiver<Request>,
     pub(crate) completions: mpsc::UnboundedReceiver<Completion>,
     pub(crate) completer: mpsc::UnboundedSender<Completion>,
@@ -113,9 +116,11 @@ impl<R: Runtime> Driver<R> {
         self.settle();
         let (mut wakes, mut turns) = (0_u32, RoundRobin::default());
         while self.shared.left.get().is_none() {
-            let wake = self.wait(&mut turns).await;
-            if let Err(end) = self.on_wake(wake) {
-                return end;
+            let wake = self.wait(&mut turns, true).await;
+            match self.on_wake(wake) {
+                Ok(()) => {}
+                Err(Error::Stopped) => break,
+                Err(failure) => return failure,
             }
             self.follow_host();
             self.settle();
@@ -125,7 +130,7 @@ impl<R: Runtime> Driver<R> {
                 yield_now().await;
             }
         }
-        Error::Stopped
+        self.flush().await.err().unwrap_or(Error::Stopped)
     }
 
     /// Notifies the node if the address of its host has changed.
@@ -154,7 +159,7 @@ impl<R: Runtime> Driver<R> {
         self.input(Input::Command { token, command: Command::Advertise(addr) });
     }
 
-    async fn wait(&mut self, turns: &mut RoundRobin) -> Wake<R::Stream> {
+    async fn wait(&mut self, turns: &mut RoundRobin, takes_requests: bool) -> Wake<R::Stream> {
         let socket = pin!(async {
             self.udp.ready().await;
             Wake::Socket
@@ -165,6 +170,7 @@ impl<R: Runtime> Driver<R> {
             Wake::Reports
         });
         let requests = pin!(async {
+            only_if(takes_requests).await;
             Wake::Requests(self.requests.recv_many(&mut self.pending.requests, TAKEN_MAX).await)
         });
         let completion = pin!(async { Wake::Completion(self.completions.recv().await) });
@@ -331,6 +337,11 @@ impl<R: Runtime> Driver<R> {
 
     /// An input that follows from the last one, at the same time.
     fn follow_up(&mut self, input: Input<'_>) {
+        if let Input::Command { command: Command::Request(command), .. } = &input
+            && let RequestCommand::Answer { id, .. } | RequestCommand::Refuse { id, .. } = command
+        {
+            self.streams.mark_response(id.stream());
+        }
         feed(&mut self.node, self.now, input);
     }
 
@@ -378,7 +389,7 @@ impl<R: Runtime> Driver<R> {
             let view = if view_changed { Arc::new(view) } else { Arc::clone(&old.0) };
             let registry = if registered { Arc::new(registry) } else { Arc::clone(&old.1) };
             self.shared.views.store(Arc::new((view, registry)));
-            self.changes.send_replace(());
+            self.changes.notify();
         }
     }
 

@@ -1,5 +1,6 @@
 //! The application's handle to a running node.
 
+pub(crate) mod changes;
 pub(crate) mod properties;
 mod registry;
 mod requests;
@@ -7,6 +8,7 @@ mod requests;
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -17,6 +19,7 @@ use tidings_core::{
 };
 use tokio::sync::{mpsc, oneshot, watch};
 
+use self::changes::Changes;
 use crate::error::Error;
 use crate::events::{AnswerSender, Events, QueryStream, WeakPublisher, answers};
 use crate::metrics::SocketMetrics;
@@ -40,7 +43,8 @@ pub struct Joined {
 /// the cluster, so other members mark it as failed. Call [`Handle::leave`] first to leave gracefully.
 ///
 /// If two nodes use the same name, the other members vote on which one keeps it. The losing node emits
-/// [`Event::NameLost`](tidings_core::Event::NameLost). Shut that node down without calling `leave`.
+/// [`Event::NameLost`](tidings_core::Event::NameLost). It then owns no keys, and its writes, events, queries and
+/// requests fail. Shut that node down without calling `leave`.
 ///
 /// You can cancel any call by dropping its future. A command that was already sent to the node still runs.
 #[derive(Clone, Debug)]
@@ -51,12 +55,13 @@ pub struct Handle {
     pub(crate) events: WeakPublisher,
     pub(crate) ended: EndWatcher,
     /// Signalled after the view or the registry has changed. Closes when the node ends.
-    pub(crate) changed: watch::Receiver<()>,
+    pub(crate) changed: Changes,
     pub(crate) shared: Arc<Shared>,
 }
 
 impl Handle {
-    /// Joins a cluster by contacting all of the given addresses.
+    /// Joins a cluster by contacting all of the given addresses once. Most programs should use [`seek`](Self::seek),
+    /// which also merges a cluster again after a long partition.
     ///
     /// Each address has the form `[node-name/]host[:port]`, and the port defaults to this node's port. If `replay` is
     /// true, the node also delivers user events that were sent before it joined.
@@ -96,12 +101,17 @@ impl Handle {
         }
     }
 
-    /// Leaves the cluster gracefully, and waits until the leave has been broadcast or the broadcast has timed out. The
-    /// node keeps running, with the status `Left`, until you shut it down.
+    /// Leaves the cluster gracefully. The node keeps running, with the status `Left`, until you shut it down.
+    ///
+    /// The call waits until the leave has been broadcast or the broadcast has timed out. If this node has published
+    /// properties or services, and another member with a registry remains, it also waits until such a member has all of
+    /// them. That includes writes made during the leave. Later writes fail.
     ///
     /// # Errors
-    /// [`CommandError::LeaveInProgress`] if the node is already leaving, or [`Error::Stopped`] if it has been shut
-    /// down.
+    /// - [`CommandError::LeaveUnconfirmed`] if no member confirmed the writes, or responded to a join in progress. The
+    ///   node has still left. It gives up after 5 s without progress, by default.
+    /// - [`CommandError::LeaveInProgress`] if the node is already leaving.
+    /// - [`Error::Stopped`] if it has been shut down.
     pub async fn leave(&self) -> Result<(), Error> {
         self.done(Command::Leave).await
     }
@@ -299,11 +309,12 @@ impl Handle {
 
     /// Returns a receiver that is notified whenever the [member list](Self::view) or the [service
     /// registry](Self::registry) changes. The channel closes when the node stops.
+    ///
+    /// Call this method once for each task, instead of cloning the receiver. Tokio wakes the clones of one receiver in a
+    /// random order, which a simulation cannot replay.
     #[must_use]
     pub fn changes(&self) -> watch::Receiver<()> {
-        let mut changed = self.changed.clone();
-        changed.mark_unchanged();
-        changed
+        self.changed.subscribe()
     }
 
     /// Estimates how many members this node can reach, including itself, from how many of its recent probes were
@@ -358,6 +369,13 @@ impl Handle {
         &self.shared.config
     }
 
+    /// A number that differs between calls, members and runs, and replays whenever the node does. It is not a secret.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn next_seed(&self) -> u64 {
+        self.shared.next_seed.fetch_add(1, Ordering::Relaxed)
+    }
+
     /// Calls `inspector` with the [`Node`] in the node's task, and returns the result.
     ///
     /// Keep the closure short, because it blocks the node. If the closure panics, the panic resumes in the caller and
@@ -382,8 +400,10 @@ impl Handle {
         self.events.subscribe()
     }
 
-    /// Stops the node immediately, without leaving the cluster, and waits until its sockets and its actor's storage are
-    /// closed. You can call this on a node that has already stopped.
+    /// Stops the node without leaving the cluster, and waits until its sockets and its actor's storage are closed. You
+    /// can call this on a node that has already stopped.
+    ///
+    /// The node first sends the responses that you have already given. It waits at most 2 s for their receivers.
     ///
     /// # Errors
     /// [`Error::Panicked`] or [`Error::Storage`] if the node had already stopped because of a panic or a failed write.

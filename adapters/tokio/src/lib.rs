@@ -1,30 +1,31 @@
 //! Runs a Tidings cluster member inside your program, on tokio.
 //!
+//! This member publishes a property, joins a cluster, and sends a request to the member that owns a key:
+//!
+//! ```no_run
+#![doc = include_str!("../docs/quick-start/main.rs")]
+//! ```
+//!
+//! Add this test to the same file. It runs two members in the turmoil simulator, where each seed replays exactly:
+//!
+//! ```no_run
+#![doc = include_str!("../docs/quick-start/test.rs")]
+//! ```
+//!
+//! With a clone of the repository next to your project, the dependencies are:
+//!
+//! ```toml
+#![doc = include_str!("../docs/quick-start/dependencies.toml")]
+//! ```
+//!
+//! # Overview
+//!
 //! [`spawn`] starts a node in its own task and returns a [`Handle`]. Use the handle to send commands, to
 //! [subscribe](Handle::subscribe) to events, and to read the member list. You get the member list as an immutable
 //! snapshot, called a [view](Handle::view), so reading it does not slow the node down.
 //!
 //! The `tidings-core` crate makes all protocol decisions. `tidings-tokio` provides the sockets and the timer, and
 //! limits the memory that sockets, queues and slow subscribers can use.
-//!
-//! ```
-//! use tidings_core::{Config, Status};
-//! use tidings_tokio::{Options, spawn};
-//!
-//! # #[tokio::main(flavor = "current_thread")]
-//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! let a = spawn(Config::local("a", "127.0.0.1:0".parse()?), Options::default())?;
-//! let b = spawn(Config::local("b", "127.0.0.1:0".parse()?), Options::default())?;
-//!
-//! let joined = b.join(vec![a.local_addr().to_string()], false).await?;
-//! assert_eq!(joined.contacted, 1);
-//! assert_eq!(b.view().get("a").map(|member| member.status()), Some(Status::Alive));
-//!
-//! b.leave_and_shutdown().await?;
-//! a.shutdown().await?;
-//! # Ok(())
-//! # }
-//! ```
 //!
 //! # Actors
 //!
@@ -42,7 +43,8 @@
 //!     let mut options = tidings_tokio::Options::default();
 //!     options.actor_storage = Some("hits.log".into());
 //!     let member = tidings_tokio::spawn_actor(config, options, Hits { size: 3, ..Hits::default() })?;
-//!     member.join(vec!["10.0.0.1".into()], false).await?; // the address of any existing member
+//!     member.seek(tidings_core::Seeds::new(["10.0.0.1", "10.0.0.2"], std::time::Duration::from_secs(1))).await?;
+//!     member.synced().await?;
 //!     println!("{:?}", member.call("/index".into()).await?);
 //!     Ok(())
 //! }
@@ -53,6 +55,7 @@
 //! - `rt` (default): enables [`spawn`], which uses tokio's runtime. Without this feature, the crate uses tokio only for
 //!   its channels. You then implement the traits in the [`runtime`] module for your own runtime, and start a node with
 //!   the [`node`] or [`actor()`] function.
+//! - `tls`: enables `Tls`, which sends all traffic over mutual TLS on one TCP port.
 //! - `tracing`: wraps each node's task in a `tracing` span, and reports cluster events, socket errors and an actor's log
 //!   lines as `tracing` events.
 //! - `turmoil`: enables the `turmoil` module, which runs nodes inside the turmoil simulator. Enable it only in your
@@ -75,6 +78,7 @@
 #![cfg_attr(not(windows), forbid(unsafe_code))]
 #![deny(unsafe_code)]
 #![deny(missing_docs)]
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 // The documentation links to items of all features.
 #![cfg_attr(not(feature = "rt"), allow(rustdoc::private_intra_doc_links))]
 
@@ -97,6 +101,7 @@ mod metrics;
 mod on_tokio;
 mod options;
 #[doc(hidden)]
+#[allow(clippy::disallowed_methods, reason = "only real sockets use it")]
 pub mod os;
 mod persist;
 mod requests;
@@ -106,6 +111,8 @@ mod spawn;
 mod storage;
 mod stream;
 mod task;
+#[cfg(feature = "tls")]
+mod tls;
 #[cfg(feature = "turmoil")]
 pub mod turmoil;
 mod udp;
@@ -127,6 +134,8 @@ pub use crate::resolve::{CustomLookup, PendingLookup};
 pub use crate::spawn::{actor, node};
 #[cfg(feature = "rt")]
 pub use crate::spawn::{spawn, spawn_actor, spawn_with_events};
+#[cfg(feature = "tls")]
+pub use crate::tls::Tls;
 pub use tidings_core as core;
 /// Tokio's channels, for use with [`Options::persist`], [`Options::checks`] and [`Options::requests`]. They work on any
 /// async runtime.
@@ -134,6 +143,6 @@ pub use tidings_core as core;
 pub use tokio::sync::mpsc;
 
 /// Runs the README's code as doctests.
-#[cfg(all(doctest, feature = "rt"))]
+#[cfg(all(doctest, feature = "tls", feature = "turmoil"))]
 #[doc = include_str!("../README.md")]
 struct ReadMe;

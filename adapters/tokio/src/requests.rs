@@ -160,6 +160,11 @@ impl Requests {
         Requests { answerer, completions, own: BTreeMap::new(), others: BTreeMap::new() }
     }
 
+    /// Rejects all further requests of other members, as if the handler had stopped.
+    pub(crate) fn stop_accepting(&mut self) {
+        self.answerer = Some(mpsc::channel(1).0);
+    }
+
     /// Registers an outgoing request. Without a reader it is cancelled.
     pub(crate) fn begin(&mut self, id: RequestId, reader: Option<oneshot::Sender<MemberAnswer>>) {
         let (sender, events) = mpsc::unbounded_channel();

@@ -30,6 +30,7 @@ use crate::error::SpawnError;
 pub use crate::on_tokio::TokioAlarm;
 
 /// Provides a node with sockets, timers and tasks. All clones must refer to the same runtime.
+#[expect(clippy::disallowed_methods, reason = "a simulated runtime overrides these defaults")]
 pub trait Runtime: Clone + Send + Sync + 'static {
     /// The runtime's UDP socket type.
     type Datagrams: Datagrams;

@@ -1,11 +1,12 @@
 //! Starting a node.
 
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use tidings_core::{Actor, Config, Node, Time};
-use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use crate::accept::Acceptor;
 use crate::actor::{ActorHandle, AnyActor, HostedActor};
@@ -16,6 +17,7 @@ use crate::driver::{Driver, Waiters};
 use crate::error::SpawnError;
 use crate::events::{Events, Publisher};
 use crate::handle::Handle;
+use crate::handle::changes::ChangeNotifier;
 use crate::host::{Follow, Host};
 use crate::metrics::Counters;
 use crate::options::Options;
@@ -136,8 +138,11 @@ fn create<R: Runtime>(
         actor.open_storage(path, unlocker)?;
     }
     let (sockets, host) = listen(&runtime, &mut config, &options)?;
-    if config.registry.enabled && config.registry.generation == 0 {
-        config.registry.generation = runtime.generation();
+    // The configuration may be a copy of that of an earlier run.
+    if config.registry.enabled
+        && (config.registry.generation == 0 || config.registry.has_assigned_generation())
+    {
+        config.registry.assign_generation(runtime.generation());
     }
 
     let config = Arc::new(config);
@@ -150,6 +155,7 @@ fn create<R: Runtime>(
     let (ended, ender) = EndWatcher::new();
     let (events, subscription) =
         Publisher::new(options.events_max.clamp(1, 1 << 20), config.registry.enabled);
+    let run = (seed, &config.name, config.registry.generation);
     let shared = Arc::new(Shared {
         views: ArcSwap::from_pointee((Arc::new(node.view()), Arc::new(node.registry()))),
         counters: counters.clone(),
@@ -157,9 +163,11 @@ fn create<R: Runtime>(
         local_addr: sockets.local,
         events_max: options.events_max,
         clock: SharedClock::new(clock, runtime.clone()),
+        next_seed: BuildHasherDefault::<DefaultHasher>::new().hash_one(run).into(),
         left: OnceLock::new(),
     });
-    let (changes, changed) = watch::channel(());
+    let changes = ChangeNotifier::default();
+    let changed = changes.changes();
     let handle = Handle { requests, events: events.downgrade(), ended, changed, shared: shared.clone() };
     let open_max = streams_max(&config).saturating_add(SPARE_SOCKETS).min(Semaphore::MAX_PERMITS);
     let driver = Driver {

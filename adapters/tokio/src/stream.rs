@@ -4,6 +4,7 @@
 //! reports, unwritten bytes by a budget for each stream and for all together.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -73,6 +74,9 @@ pub(crate) struct Streams<R> {
     slots: Arc<Semaphore>,
     room: Arc<Semaphore>,
     limits: Limits,
+    /// The task of each stream with a response holds a clone, so `responded` closes when they have all ended.
+    responding: Option<mpsc::Sender<Infallible>>,
+    responded: mpsc::Receiver<Infallible>,
 }
 
 /// Controls one stream's task. Dropping it ends the task at once.
@@ -80,10 +84,13 @@ pub(crate) struct Streams<R> {
 struct StreamHandle {
     commands: mpsc::UnboundedSender<StreamCommand>,
     room: Arc<Semaphore>,
+    has_response: bool,
 }
 
 #[derive(Debug)]
 enum StreamCommand {
+    /// Keep this until the task ends.
+    Hold(mpsc::Sender<Infallible>),
     Write(QueuedBytes),
     Close,
 }
@@ -98,7 +105,10 @@ struct QueuedBytes {
 impl<R: Runtime> Streams<R> {
     pub(crate) fn new(runtime: R, limits: Limits) -> Self {
         let (reporter, reports) = mpsc::channel(REPORTS_MAX);
+        let (responding, responded) = mpsc::channel(1);
         Streams {
+            responding: Some(responding),
+            responded,
             runtime,
             links: BTreeMap::new(),
             accepted: 0,
@@ -167,6 +177,31 @@ impl<R: Runtime> Streams<R> {
         }
     }
 
+    /// Makes [`close_all`](Self::close_all) wait for this stream.
+    pub(crate) fn mark_response(&mut self, id: StreamId) {
+        if let Some((link, token)) = self.links.get_mut(&id).zip(self.responding.as_ref())
+            && !std::mem::replace(&mut link.has_response, true)
+        {
+            let _ = link.commands.send(StreamCommand::Hold(token.clone()));
+        }
+    }
+
+    /// Closes all streams, and waits until the peers have read those that carry a response.
+    pub(crate) async fn close_all(&mut self) {
+        for link in std::mem::take(&mut self.links).into_values().filter(|link| link.has_response) {
+            let _ = link.commands.send(StreamCommand::Close);
+        }
+        self.responding = None;
+        loop {
+            tokio::select! {
+                biased;
+                _ = self.responded.recv() => return,
+                // A task whose report finds no room would never get to its writes.
+                _ = self.reports.recv() => {}
+            }
+        }
+    }
+
     /// Forgets a stream that failed.
     pub(crate) fn forget(&mut self, id: StreamId) {
         self.links.remove(&id);
@@ -175,7 +210,7 @@ impl<R: Runtime> Streams<R> {
     fn worker(&mut self, id: StreamId, permit: OwnedSemaphorePermit) -> Worker<R> {
         let (sender, commands) = mpsc::unbounded_channel();
         let room = Arc::new(Semaphore::new(self.limits.backlog_each_max));
-        self.links.insert(id, StreamHandle { commands: sender, room });
+        self.links.insert(id, StreamHandle { commands: sender, room, has_response: false });
         Worker {
             runtime: self.runtime.clone(),
             id,
@@ -184,6 +219,7 @@ impl<R: Runtime> Streams<R> {
             pending: VecDeque::new(),
             linger: self.limits.linger,
             _permit: permit,
+            _held: None,
         }
     }
 }
@@ -198,6 +234,7 @@ struct Worker<R> {
     pending: VecDeque<QueuedBytes>,
     linger: Duration,
     _permit: OwnedSemaphorePermit,
+    _held: Option<mpsc::Sender<Infallible>>,
 }
 
 /// What one attempt to read gave.
@@ -225,6 +262,7 @@ impl<R: Runtime> Worker<R> {
                     result = &mut connecting => break result,
                     command = self.commands.recv() => match command {
                         Some(StreamCommand::Write(pending)) => self.pending.push_back(pending),
+                        Some(StreamCommand::Hold(token)) => self._held = Some(token),
                         Some(StreamCommand::Close) | None => return,
                     },
                 }
@@ -263,6 +301,10 @@ impl<R: Runtime> Worker<R> {
                     Some(StreamCommand::Write(pending)) => {
                         answered = true;
                         self.pending.push_back(pending);
+                        Ok(())
+                    }
+                    Some(StreamCommand::Hold(token)) => {
+                        self._held = Some(token);
                         Ok(())
                     }
                     // Rejected before any write: nothing to flush or to wait for.

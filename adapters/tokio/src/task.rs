@@ -7,6 +7,7 @@ use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 use std::task::Poll;
 
@@ -55,6 +56,7 @@ pub(crate) struct Shared {
     pub(crate) local_addr: SocketAddr,
     pub(crate) events_max: usize,
     pub(crate) clock: SharedClock,
+    pub(crate) next_seed: AtomicU64,
     /// The result of the leave after which the node stopped.
     pub(crate) left: OnceLock<Result<(), CommandError>>,
 }
@@ -114,8 +116,6 @@ fn panic_text(panic: &(dyn Any + Send)) -> String {
 
 #[cfg(all(test, feature = "rt"))]
 mod tests {
-    use tokio::sync::watch;
-
     use super::*;
     use crate::Handle;
     use crate::clock::Clock;
@@ -134,6 +134,7 @@ mod tests {
             local_addr,
             events_max: 1,
             clock: SharedClock::new(Clock::start(&runtime), runtime),
+            next_seed: 0.into(),
             left: OnceLock::new(),
         });
         let events = crate::events::Publisher::new(1, false).0.downgrade();
@@ -142,7 +143,7 @@ mod tests {
             Error::Stopped
         };
         tokio::spawn(supervise(task, oneshot::channel().1, ender));
-        Handle { requests, events, ended, changed: watch::channel(()).1, shared }
+        Handle { requests, events, ended, changed: Default::default(), shared }
     }
 
     #[tokio::test]

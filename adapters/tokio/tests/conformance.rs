@@ -6,7 +6,7 @@ use tidings_core::{Actor, Config};
 use tidings_test_support::driver::actors::ActorHost;
 use tidings_test_support::driver::{Host, Hosted};
 use tidings_test_support::wait::TIMEOUT;
-use tidings_test_support::{actor_conformance, conformance};
+use tidings_test_support::{actor_conformance, conformance, promises};
 use tidings_tokio::{ActorHandle, Events, Handle, Options, SpawnError, spawn_with_events};
 use tokio::runtime::Runtime;
 
@@ -38,3 +38,4 @@ impl ActorHost for Tested {
 
 conformance!(Hosted<Tested>);
 actor_conformance!(Tested);
+promises!(Tested);

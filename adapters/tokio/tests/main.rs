@@ -8,5 +8,7 @@ mod fairness;
 mod honest;
 #[cfg(feature = "rt")]
 mod lifecycle;
-#[cfg(feature = "rt")]
+#[cfg(feature = "turmoil")]
+mod quick_start;
+#[cfg(feature = "tls")]
 mod tls;

@@ -1,18 +1,21 @@
-//! Tests of the `tls` example's transport on the loopback interface.
+//! Tests of the TLS transport on the loopback interface.
 
 mod support;
-#[path = "../examples/tls/transport/mod.rs"]
-mod transport;
 
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
+use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use tidings_core::{Config, Status};
+use tidings_test_support::driver::hits::Hits;
 use tidings_test_support::loopback::own_port;
+use tidings_tokio::{Options, Tls};
 use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 
-use self::support::{Ca, DATAGRAMS, LOCALHOST, Member, STREAM, accept, config, soon, until, until_closed};
+use self::support::{
+    Ca, DATAGRAMS, LOCALHOST, Member, STREAM, accept, config, pem, soon, until, until_closed,
+};
 
 /// No other test can take the member's port while the member is down.
 fn with_reserved_port(mut config: Config) -> Config {
@@ -90,7 +93,7 @@ async fn a_client_without_a_certificate_is_rejected() {
 async fn a_certificate_from_another_ca_is_rejected_in_both_directions() {
     let ca = Ca::new("cluster");
     let mut a = ca.start(config("a"));
-    let outsider = ca.start_as(config("outsider"), Ca::new("other").issue(LOCALHOST)).unwrap();
+    let outsider = ca.start_as(config("outsider"), &Ca::new("other"), LOCALHOST).unwrap();
     outsider.join(a.addr()).await.unwrap_err();
     a.until_error("UnknownIssuer").await;
     let error = a.join(outsider.addr()).await.unwrap_err().to_string();
@@ -123,7 +126,7 @@ async fn a_server_with_a_certificate_for_another_address_is_rejected() {
 #[tokio::test]
 async fn a_member_does_not_start_with_a_certificate_for_another_address() {
     let ca = Ca::new("cluster");
-    let error = ca.start_as(config("a"), ca.issue("127.0.0.2")).err().unwrap().to_string();
+    let error = ca.start_as(config("a"), &ca, "127.0.0.2").err().unwrap().to_string();
     assert!(error.contains("does not cover 127.0.0.1"), "{error}");
 }
 
@@ -190,4 +193,103 @@ async fn a_datagram_connection_is_reused_until_acknowledgments_are_overdue() {
     }
     until_closed(&mut connection).await;
     soon(next_connection()).await;
+}
+
+#[tokio::test]
+async fn a_cluster_replaces_its_ca_and_closes_the_connections_of_the_old_one() {
+    let (old, new) = (Ca::new("old"), Ca::new("new"));
+    let [mut a, b] = ["a", "b"].map(|name| old.start(config(name)));
+    let mut former = old.connect(&a, Some(old.issue(LOCALHOST)), DATAGRAMS, LOCALHOST).await.unwrap();
+    let both = old.pem() + &new.pem();
+    for (trusted, issuer) in [(&both, &old), (&both, &new), (&new.pem(), &new)] {
+        for member in [&a, &b] {
+            let [certificate, key] = pem(issuer.issue(LOCALHOST));
+            member.tls.reload(trusted, certificate, key).unwrap();
+            b.join(a.addr()).await.unwrap();
+        }
+    }
+    until_closed(&mut former).await;
+    a.until_error("UnknownIssuer").await;
+    new.connect(&a, Some(old.issue(LOCALHOST)), STREAM, LOCALHOST).await.unwrap_err();
+    b.send_event(&mut a, "renewed").await;
+}
+
+#[tokio::test]
+async fn a_reload_with_unusable_files_names_the_problem_and_changes_nothing() {
+    let ca = Ca::new("cluster");
+    let [a, b] = ["a", "b"].map(|name| ca.start(config(name)));
+    let other = Ca::new("other");
+    let (trusted, empty) = (other.pem(), String::new());
+    let [[certificate, key], [other_certificate, other_key]] =
+        [LOCALHOST, "127.0.0.2"].map(|ip| pem(other.issue(ip)));
+    for (trusted, certificate, key, expected) in [
+        (&empty, &certificate, &key, "the CA: no certificate found"),
+        (&trusted, &key, &key, "the certificate: no certificate found"),
+        (&trusted, &certificate, &certificate, "the key: no private key found"),
+        (&trusted, &certificate, &other_key, "the key does not belong to the certificate"),
+        (&trusted, &other_certificate, &other_key, "does not cover 127.0.0.1"),
+    ] {
+        let error = a.tls.reload(trusted, certificate, key).unwrap_err().to_string();
+        assert!(error.contains(expected), "{error}");
+    }
+    for (identity, expected) in [
+        (other.issue(LOCALHOST), "UnknownIssuer"),
+        (ca.issue_with(LOCALHOST, |it| it.not_after = rcgen::date_time_ymd(2001, 1, 1)), "expired"),
+        (ca.issue_with(LOCALHOST, |it| it.extended_key_usages = vec![ClientAuth]), "for server"),
+        (ca.issue_with(LOCALHOST, |it| it.extended_key_usages = vec![ServerAuth]), "for client"),
+    ] {
+        let [certificate, key] = pem(identity);
+        let error = a.tls.reload(ca.pem(), certificate, key).unwrap_err().to_string();
+        assert!(error.contains(expected), "{error}");
+    }
+    b.join(a.addr()).await.unwrap();
+}
+
+#[tokio::test]
+async fn actors_call_each_other() {
+    let ca = Ca::new("cluster");
+    let [certificate, key] = pem(ca.issue(LOCALHOST));
+    let (tls, dir) = (Tls::from_pem(ca.pem(), certificate, key).unwrap(), tempfile::tempdir().unwrap());
+    let [a, b] = ["a", "b"].map(|name| {
+        let (mut config, mut options) = (config(name), Options::default());
+        config.tags.insert("app", "hits");
+        options.actor_storage = Some(dir.path().join(name));
+        tls.spawn_actor(config, options, Hits { size: 2, ..Hits::default() }).unwrap()
+    });
+    b.join(vec![a.local_addr().to_string()], false).await.unwrap();
+    soon(a.synced()).await.unwrap();
+    assert_eq!([a.call("/".into()).await, b.call("/".into()).await], [Ok(Some(1)), Ok(Some(2))]);
+}
+
+/// The driver's promises also hold on this transport.
+mod promises {
+    use std::sync::LazyLock;
+
+    use tidings_test_support::driver::Host;
+    use tidings_tokio::{Events, Handle};
+    use tokio::runtime::Runtime;
+
+    use super::*;
+
+    static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| Runtime::new().unwrap());
+    static TLS: LazyLock<Tls> = LazyLock::new(|| {
+        let ca = Ca::new("cluster");
+        let [certificate, key] = pem(ca.issue(LOCALHOST));
+        Tls::from_pem(ca.pem(), certificate, key).unwrap()
+    });
+
+    struct Tested;
+
+    impl Host for Tested {
+        fn start(config: Config, options: Options) -> (Handle, Events) {
+            let _entered = RUNTIME.enter();
+            TLS.spawn(config, options).unwrap()
+        }
+
+        fn wait<T>(future: impl Future<Output = T>) -> T {
+            RUNTIME.block_on(soon(future))
+        }
+    }
+
+    tidings_test_support::promises!(Tested);
 }

@@ -17,6 +17,10 @@ impl OnDisconnect {
     }
 
     /// Runs the callback on another thread, so that it cannot stop renewals by blocking or panicking.
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "callbacks may block, and the manual says that they do not replay"
+    )]
     pub(super) fn call(&self, error: Error) {
         let callback = self.0.clone();
         tokio::task::spawn_blocking(move || {

@@ -18,6 +18,7 @@ use self::task::Task;
 use super::clock::{Clock, seed};
 use super::disconnect::OnDisconnect;
 use super::error::Error;
+use super::latest;
 use super::leaders::Leaders;
 use super::store::agent::Lock;
 use super::store::{Elections, Lease, Store};
@@ -51,13 +52,13 @@ pub struct Election {
     proposal: Proposal,
     on_disconnect: Option<OnDisconnect>,
     ttl: Duration,
-    last_error: watch::Sender<Option<Error>>,
+    last_error: Arc<latest::Sender<Option<Error>>>,
 }
 
 impl Election {
     pub(super) fn new(store: Arc<dyn Store>, name: &str) -> Election {
         let valid = instance::name("the election name", name);
-        let (ttl, last_error) = (Duration::from_secs(15), watch::Sender::new(None));
+        let (ttl, last_error) = (Duration::from_secs(15), Arc::new(latest::Sender::new(None)));
         let (proposal, on_disconnect) = (Proposal::default(), None);
         Election { store, name: name.to_owned(), valid, proposal, on_disconnect, ttl, last_error }
     }
@@ -181,10 +182,10 @@ impl Election {
         }
         let proposal = self.proposal.encode(&self.name)?;
         let ttl = elections(&*self.store)?.safe_time(self.ttl);
-        let (guard, guard_rx) = watch::channel(());
-        let (state_tx, mut state) = watch::channel(State::default());
+        let (guard, guard_rx) = latest::channel(());
+        let (state_tx, mut state) = latest::channel(State::default());
         let clock = Clock::start();
-        let candidate = Candidate::new(ttl, seed(), clock.now());
+        let candidate = Candidate::new(ttl, seed(&*self.store), clock.now());
         tokio::spawn(Task::new(self.clone(), proposal.into(), clock, candidate, state_tx).run(guard_rx));
         let mut cancel = std::pin::pin!(cancel);
         loop {
@@ -200,6 +201,7 @@ impl Election {
                 _ => {}
             }
             tokio::select! {
+                biased;
                 changed = state.changed() => changed.map_err(|_| Error::Gone)?,
                 _ = &mut cancel => {
                     withdraw(guard, &mut state).await;
@@ -214,7 +216,7 @@ impl Election {
     /// `Election` share the value.
     #[must_use]
     pub fn last_error(&self) -> watch::Receiver<Option<Error>> {
-        self.last_error.subscribe()
+        self.last_error.subscribe().to_watch()
     }
 
     /// Completes with the reason once the store cannot hold this election. Only for `tidings elect` and `tidings lock`.
@@ -290,8 +292,8 @@ pub struct Lost;
 /// over immediately, instead of waiting for this leader's [TTL](Election::ttl) to expire.
 #[must_use = "dropping this value gives up leadership"]
 pub struct Leadership {
-    guard: watch::Sender<()>,
-    state: watch::Receiver<State>,
+    guard: latest::Sender<()>,
+    state: latest::Receiver<State>,
     clock: Clock,
     token: u64,
     ttl: Duration,
@@ -355,6 +357,7 @@ impl Leadership {
             state.mark_unchanged();
             let Some(until) = self.until().filter(|until| Instant::now() < *until) else { return Lost };
             tokio::select! {
+                biased;
                 changed = state.changed() => if changed.is_err() { return Lost },
                 () = sleep_until(until) => {}
             }
@@ -406,12 +409,12 @@ impl fmt::Debug for Leadership {
 }
 
 /// Withdraws a candidate that never led, and waits briefly for the store.
-async fn withdraw(guard: watch::Sender<()>, state: &mut watch::Receiver<State>) {
+async fn withdraw(guard: latest::Sender<()>, state: &mut latest::Receiver<State>) {
     drop(guard);
     let _ = timeout(EXIT_TIMEOUT, over(state)).await;
 }
 
 /// Waits for the task, which ends with its lease.
-async fn over(state: &mut watch::Receiver<State>) {
+async fn over(state: &mut latest::Receiver<State>) {
     while state.changed().await.is_ok() {}
 }

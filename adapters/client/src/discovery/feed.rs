@@ -6,13 +6,13 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
 use tidings_core::discovery::Backoff;
-use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until};
 
 use super::clock::{Clock, seed};
 use super::error::Error;
 use super::instance::Instance;
+use super::latest;
 use super::query::Query;
 use super::store::Store;
 use super::view::{Found, View, each_once};
@@ -40,7 +40,7 @@ pub(super) struct Snapshot {
 /// Follows a service until it is dropped.
 #[derive(Debug)]
 pub(super) struct Feed {
-    snapshot: watch::Receiver<Snapshot>,
+    snapshot: latest::Receiver<Snapshot>,
     views: Arc<Views>,
     task: JoinHandle<()>,
 }
@@ -64,7 +64,7 @@ impl Views {
 impl Feed {
     pub(super) fn start(store: Arc<dyn Store>, service: String) -> Feed {
         let nothing = Snapshot { instances: None, at: Instant::now(), trouble: None };
-        let (sender, snapshot) = watch::channel(nothing);
+        let (sender, snapshot) = latest::channel(nothing);
         let views = Arc::<Views>::default();
         Feed { snapshot, views: views.clone(), task: tokio::spawn(follow(store, service, sender, views)) }
     }
@@ -81,7 +81,7 @@ impl Feed {
         view
     }
 
-    pub(super) fn snapshot(&self) -> watch::Receiver<Snapshot> {
+    pub(super) fn snapshot(&self) -> latest::Receiver<Snapshot> {
         self.snapshot.clone()
     }
 }
@@ -95,10 +95,10 @@ impl Drop for Feed {
 async fn follow(
     store: Arc<dyn Store>,
     service: String,
-    snapshot: watch::Sender<Snapshot>,
+    snapshot: latest::Sender<Snapshot>,
     views: Arc<Views>,
 ) {
-    let (clock, mut backoff) = (Clock::start(), Backoff::new(seed()));
+    let (clock, mut backoff) = (Clock::start(), Backoff::new(seed(&*store)));
     let mut after = None;
     loop {
         let begun = clock.now();

@@ -7,13 +7,13 @@ use std::task::{Context, Poll, ready};
 
 use futures_core::Stream;
 use tidings_core::discovery::Backoff;
-use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::sleep_until;
 
 use super::clock::{Clock, seed};
 use super::election::elections;
 use super::error::Error;
+use super::latest;
 use super::polled::Polled;
 use super::store::{Leader, Store};
 use super::{PACE, READ_TIME, timed};
@@ -24,14 +24,14 @@ type Observed = Option<Result<Option<Leader>, Error>>;
 /// after a [permanent error](Error::is_final).
 pub struct Leaders {
     polled: Polled<Observed>,
-    latest: watch::Receiver<Observed>,
+    latest: latest::Receiver<Observed>,
     task: JoinHandle<()>,
     is_over: bool,
 }
 
 impl Leaders {
     pub(super) fn of(store: Arc<dyn Store>, election: String) -> Leaders {
-        let (sender, receiver) = watch::channel(None);
+        let (sender, receiver) = latest::channel(None);
         let task = tokio::spawn(follow(store, election, sender));
         Leaders { polled: Polled::new(receiver.clone()), latest: receiver, task, is_over: false }
     }
@@ -86,8 +86,8 @@ impl fmt::Debug for Leaders {
     }
 }
 
-async fn follow(store: Arc<dyn Store>, election: String, sender: watch::Sender<Observed>) {
-    let (clock, mut backoff, mut after) = (Clock::start(), Backoff::new(seed()), None);
+async fn follow(store: Arc<dyn Store>, election: String, sender: latest::Sender<Observed>) {
+    let (clock, mut backoff, mut after) = (Clock::start(), Backoff::new(seed(&*store)), None);
     loop {
         let begun = clock.now();
         let read = async { elections(&*store)?.leader(&election, after).await };

@@ -78,6 +78,7 @@ mod feed;
 mod health;
 mod host;
 mod instance;
+mod latest;
 mod leaders;
 mod open;
 mod picker;
@@ -90,7 +91,7 @@ mod timing;
 mod view;
 mod watch;
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
@@ -138,7 +139,7 @@ pub struct Discovery(Arc<Inner>);
 
 struct Inner {
     store: Arc<dyn Store>,
-    feeds: Mutex<HashMap<Followed, Weak<Feed>>>,
+    feeds: Mutex<BTreeMap<Followed, Weak<Feed>>>,
     /// What this process has registered.
     own: Mutex<Vec<WeakRegistration>>,
 }
@@ -199,12 +200,11 @@ impl Discovery {
     /// passed to [`Registration::health`] cannot be bound, or if called outside a tokio runtime.
     pub fn register(&self, service: Registration) -> Result<ServiceHandle, Error> {
         runtime()?;
-        let mut service = service;
+        let (mut service, store) = (service, &self.0.store);
         if service.instance.id.is_empty() {
-            service.instance.id = uuid();
+            service.instance.id = uuid(clock::seed(&**store));
         }
-        service.instance.registration = clock::random();
-        let store = &self.0.store;
+        service.instance.registration = clock::random(&**store);
         if service.instance.host.is_empty() {
             service.instance.host = host::from_env(store.is_agent(), |name| std::env::var(name).ok())?;
         }
@@ -350,9 +350,9 @@ fn runtime() -> Result<(), Error> {
 }
 
 /// A random UUID (version 4).
-fn uuid() -> String {
+fn uuid(seed: [u8; 32]) -> String {
     let mut bytes = [0; 16];
-    bytes.copy_from_slice(&clock::seed()[..16]);
+    bytes.copy_from_slice(&seed[..16]);
     bytes[6] = bytes[6] & 0x0f | 0x40;
     bytes[8] = bytes[8] & 0x3f | 0x80;
     let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();

@@ -1,6 +1,6 @@
 //! Load balancing with outlier ejection.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -86,7 +86,7 @@ pub(super) struct Ejections(Arc<Shared>);
 
 #[derive(Default)]
 struct Shared {
-    by_key: Mutex<HashMap<String, Ejection>>,
+    by_key: Mutex<BTreeMap<String, Ejection>>,
     /// Counts the reports that changed the set of usable instances.
     reports: AtomicU64,
     changed: Notify,

@@ -1,11 +1,11 @@
-//! A `watch::Receiver` that can be polled.
+//! A `latest::Receiver` that can be polled.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use tokio::sync::watch;
+use super::latest;
 
-type ReceiverFuture<T> = Pin<Box<dyn Future<Output = watch::Receiver<T>> + Send + Sync>>;
+type ReceiverFuture<T> = Pin<Box<dyn Future<Output = latest::Receiver<T>> + Send + Sync>>;
 
 pub(super) struct Polled<T> {
     waiting: ReceiverFuture<T>,
@@ -13,7 +13,7 @@ pub(super) struct Polled<T> {
 
 impl<T: Clone + Send + Sync + 'static> Polled<T> {
     /// The initial value counts as a change.
-    pub(super) fn new(mut receiver: watch::Receiver<T>) -> Self {
+    pub(super) fn new(mut receiver: latest::Receiver<T>) -> Self {
         receiver.mark_changed();
         Polled { waiting: wait(receiver) }
     }
@@ -30,7 +30,7 @@ impl<T: Clone + Send + Sync + 'static> Polled<T> {
     }
 }
 
-fn wait<T: Send + Sync + 'static>(mut receiver: watch::Receiver<T>) -> ReceiverFuture<T> {
+fn wait<T: Clone + Send + Sync + 'static>(mut receiver: latest::Receiver<T>) -> ReceiverFuture<T> {
     Box::pin(async move {
         if receiver.changed().await.is_err() {
             std::future::pending::<()>().await;

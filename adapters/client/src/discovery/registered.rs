@@ -14,6 +14,7 @@ use super::error::Error;
 use super::health::HealthServer;
 use super::host;
 use super::instance::{Instance, Registration};
+use super::latest;
 use super::store::{Lease, Store};
 use super::timed;
 use super::timing::Timing;
@@ -47,9 +48,9 @@ pub use self::RegistrationStatus as Link;
 /// exits, or the instance may stay registered until its [TTL](Registration::ttl) expires.
 #[must_use = "dropping this handle deregisters the service"]
 pub struct ServiceHandle {
-    desired: watch::Sender<DesiredState>,
-    link: watch::Receiver<RegistrationStatus>,
-    progress: watch::Receiver<Progress>,
+    desired: latest::Sender<DesiredState>,
+    link: latest::Receiver<RegistrationStatus>,
+    progress: latest::Receiver<Progress>,
     store: Arc<dyn Store>,
     timing: Timing,
 }
@@ -58,6 +59,7 @@ pub struct ServiceHandle {
 #[deprecated(note = "renamed to `ServiceHandle`")]
 pub type Registered = ServiceHandle;
 
+#[derive(Clone)]
 struct DesiredState {
     instance: Arc<Instance>,
     on_disconnect: Option<OnDisconnect>,
@@ -82,14 +84,14 @@ impl ServiceHandle {
     ) -> ServiceHandle {
         let Registration { instance, timing, on_disconnect, .. } = service;
         let (desired, desired_rx) =
-            watch::channel(DesiredState { instance: Arc::new(instance), on_disconnect, is_leaving: false });
-        let (link_tx, link) = watch::channel(RegistrationStatus::Starting);
-        let (progress_tx, progress) = watch::channel(Progress::default());
+            latest::channel(DesiredState { instance: Arc::new(instance), on_disconnect, is_leaving: false });
+        let (link_tx, link) = latest::channel(RegistrationStatus::Starting);
+        let (progress_tx, progress) = latest::channel(Progress::default());
         let clock = Clock::start();
         let task = Task {
             store: store.clone(),
             clock,
-            registrar: Registrar::new(timing.effective_ttl(), seed(), clock.now()),
+            registrar: Registrar::new(timing.effective_ttl(), seed(&*store), clock.now()),
             timing,
             lease: None,
             stored: None,
@@ -110,7 +112,7 @@ impl ServiceHandle {
     pub async fn accepted(&self) -> Result<(), Error> {
         let mut progress = self.progress.clone();
         let answered = progress.wait_for(|progress| progress.accepted.is_some()).await;
-        answered.map_err(|_| Error::Gone)?.accepted.clone().unwrap_or(Ok(()))
+        answered.map_err(|_| Error::Gone)?.accepted.unwrap_or(Ok(()))
     }
 
     /// Returns the instance that this handle registers.
@@ -164,7 +166,7 @@ impl ServiceHandle {
     /// delay heartbeats.
     #[must_use]
     pub fn link(&self) -> watch::Receiver<RegistrationStatus> {
-        self.link.clone()
+        self.link.to_watch()
     }
 
     /// Deregisters the service, and waits until the discovery backend has removed it.
@@ -179,7 +181,7 @@ impl ServiceHandle {
         self.desired.send_modify(|desired| desired.is_leaving = true);
         let mut progress = self.progress.clone();
         let withdrawn = progress.wait_for(|progress| progress.withdrawn.is_some()).await;
-        withdrawn.map_err(|_| Error::Gone)?.withdrawn.clone().unwrap_or(Ok(()))
+        withdrawn.map_err(|_| Error::Gone)?.withdrawn.unwrap_or(Ok(()))
     }
 }
 
@@ -192,8 +194,8 @@ impl fmt::Debug for ServiceHandle {
 
 /// Observes a registration without keeping it alive.
 pub(super) struct WeakRegistration {
-    desired_rx: watch::Receiver<DesiredState>,
-    progress: watch::Receiver<Progress>,
+    desired_rx: latest::Receiver<DesiredState>,
+    progress: latest::Receiver<Progress>,
 }
 
 impl WeakRegistration {
@@ -204,8 +206,8 @@ impl WeakRegistration {
 }
 
 /// Whether the program still holds the handle and has not deregistered.
-fn is_wanted(desired_rx: &watch::Receiver<DesiredState>) -> bool {
-    desired_rx.has_changed().is_ok() && !desired_rx.borrow().is_leaving
+fn is_wanted(desired_rx: &latest::Receiver<DesiredState>) -> bool {
+    !desired_rx.is_closed() && !desired_rx.borrow().is_leaving
 }
 
 /// The instance with the host that was found, if the program gave none.
@@ -230,12 +232,12 @@ struct Task {
     /// The error of the last request. If that request succeeded, the registration can only have expired.
     error: Arc<Error>,
     health: Option<HealthServer>,
-    link: watch::Sender<RegistrationStatus>,
-    progress: watch::Sender<Progress>,
+    link: latest::Sender<RegistrationStatus>,
+    progress: latest::Sender<Progress>,
 }
 
 impl Task {
-    async fn run(mut self, mut desired_rx: watch::Receiver<DesiredState>) {
+    async fn run(mut self, mut desired_rx: latest::Receiver<DesiredState>) {
         let mut is_leaving = false;
         let mut last = Ok(());
         while !self.registrar.is_over() {
@@ -254,6 +256,7 @@ impl Task {
                 }
             };
             tokio::select! {
+                biased;
                 changed = desired_rx.changed(), if !is_leaving => {
                     is_leaving = changed.is_err() || desired_rx.borrow().is_leaving;
                     let now = self.clock.now();
@@ -350,7 +353,7 @@ impl Task {
     }
 
     /// Publishes the status after a response or a timer.
-    fn publish(&mut self, last: &Result<(), Error>, desired_rx: &watch::Receiver<DesiredState>) {
+    fn publish(&mut self, last: &Result<(), Error>, desired_rx: &latest::Receiver<DesiredState>) {
         if let Err(error) = last {
             self.error = Arc::new(error.clone());
         }

@@ -35,8 +35,7 @@ enum Saved {
 }
 
 impl Saved {
-    fn read(path: &Path) -> Result<Saved, PemError> {
-        let bytes = std::fs::read(path).map_err(|error| unreadable(path, error))?;
+    fn parse(path: &Path, bytes: Vec<u8>) -> Result<Saved, PemError> {
         let text = text::decode_lossy(&bytes);
         if is_pkcs12(&bytes) {
             let words = "this is a PKCS #12 file (.pfx, .p12); convert it to PEM with `openssl pkcs12 -in FILE -nodes`";
@@ -51,6 +50,10 @@ impl Saved {
         let lines = text.split(['\r', '\n']).map(text::trimmed).filter(|line| !line.is_empty());
         Ok(Saved::Pem(lines.flat_map(|line| [line, "\n"]).collect()))
     }
+}
+
+fn read(path: &Path) -> Result<Vec<u8>, PemError> {
+    std::fs::read(path).map_err(|error| unreadable(path, error))
 }
 
 /// The error for a file that cannot be read. A key that was given in place of its path is not shown.
@@ -81,7 +84,12 @@ fn is_pkcs12(bytes: &[u8]) -> bool {
 /// # Errors
 /// It cannot be read, or has none.
 pub fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, PemError> {
-    let text = match Saved::read(path)? {
+    certificates_in(path, read(path)?)
+}
+
+/// As [`certificates`], for contents that are already in memory. `path` names them in errors.
+pub fn certificates_in(path: &Path, bytes: Vec<u8>) -> Result<Vec<CertificateDer<'static>>, PemError> {
+    let text = match Saved::parse(path, bytes)? {
         Saved::Pem(text) => text,
         Saved::Der(bytes) => return Ok(vec![bytes.into()]),
     };
@@ -116,9 +124,14 @@ fn pem_fault(text: &str, error: &pem::Error) -> &'static str {
 /// # Errors
 /// It cannot be read, or has none without a password, or one that TLS cannot use.
 pub fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, PemError> {
+    private_key_in(path, read(path)?)
+}
+
+/// As [`private_key`], for contents that are already in memory. `path` names them in errors.
+pub fn private_key_in(path: &Path, bytes: Vec<u8>) -> Result<PrivateKeyDer<'static>, PemError> {
     let wrong = |reason: &str| PemError::Content { path: path.to_owned(), reason: reason.to_owned() };
     let expected = "no private key found; expected a PEM file with 'BEGIN PRIVATE KEY'";
-    let key = match Saved::read(path)? {
+    let key = match Saved::parse(path, bytes)? {
         Saved::Der(bytes) => PrivateKeyDer::try_from(bytes).map_err(|_| wrong(expected)),
         Saved::Pem(text) => PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|error| {
             wrong(match error {

@@ -10,6 +10,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 pub use self::client::{Identity, Security, Trust, connect, connect_as};
 pub use self::files::{PemError, certificates, private_key};
+#[doc(hidden)]
+pub use self::files::{certificates_in, private_key_in};
 
 /// A byte stream, encrypted or not.
 pub trait Bytes: AsyncRead + AsyncWrite + Send + Unpin {}

@@ -2,9 +2,12 @@
 
 use std::sync::Arc;
 
+use tidings_core::CommandError;
 use tidings_core::registry::RegistryView;
+use tidings_core::registry::command::RegistryError;
 use tokio::sync::watch;
 
+use crate::error::Error;
 use crate::task::Shared;
 
 /// A change to a property (a key-value pair that a member publishes), as reported by a [`PropertyWatch`].
@@ -34,11 +37,17 @@ pub struct PropertyWatch {
 }
 
 impl PropertyWatch {
-    /// Waits for the next changes, and returns them sorted by member and key. Returns `None` once the node has stopped.
+    /// Waits for the next changes, and returns them sorted by member and key. Returns `None` once the node has stopped,
+    /// or if its registry is disabled. [`error`](Self::error) tells which.
     ///
     /// The first call returns all current properties without waiting, even if there are none. This method is cancel
     /// safe.
     pub async fn next(&mut self) -> Option<Vec<PropertyChange>> {
+        if !self.shared.config.registry.enabled {
+            #[cfg(feature = "tracing")]
+            tracing::warn!("cannot watch properties: {}", RegistryError::Off);
+            return None;
+        }
         loop {
             let current = Arc::clone(&self.shared.views.load().1);
             let mut changes = Vec::new();
@@ -56,5 +65,14 @@ impl PropertyWatch {
             }
             self.changed.changed().await.ok()?;
         }
+    }
+
+    /// Returns why no more changes will arrive, or `None` while the watch works.
+    #[must_use]
+    pub fn error(&self) -> Option<Error> {
+        if !self.shared.config.registry.enabled {
+            return Some(CommandError::Registry(RegistryError::Off).into());
+        }
+        self.changed.has_changed().is_err().then_some(Error::Stopped)
     }
 }

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use tidings_core::Command;
-use tidings_core::registry::command::RegistryCommand;
+use tidings_core::registry::command::{RegistryCommand, RegistryError};
+use tidings_core::{Command, CommandError};
 
 use super::Handle;
 use super::properties::PropertyWatch;
@@ -66,7 +66,7 @@ impl Handle {
     /// ```
     ///
     /// # Errors
-    /// Fails if the registry is disabled or the property is too large.
+    /// Fails if the registry is disabled, the property is too large, or the node has left or lost its name.
     pub async fn set_property(&self, key: impl Into<String>, value: impl Into<String>) -> Result<(), Error> {
         self.done(Command::SetProperty { key: key.into(), value: Some(value.into()) }).await
     }
@@ -116,8 +116,9 @@ impl Handle {
 
     /// Watches all members' properties whose keys start with `prefix`. The watch yields the current properties first,
     /// and then their changes. A slow reader may skip intermediate values, but always gets the latest ones, which
-    /// [`subscribe`](Self::subscribe) does not guarantee. Requires
-    /// [`registry.enabled`](tidings_core::config::Registry::enabled).
+    /// [`subscribe`](Self::subscribe) does not guarantee. Without
+    /// [`registry.enabled`](tidings_core::config::Registry::enabled), the watch ends at once, and
+    /// [`PropertyWatch::error`] says so.
     ///
     /// ```no_run
     /// # async fn follow(node: tidings_tokio::Handle) {
@@ -158,14 +159,27 @@ impl Handle {
         !self.config().registry.enabled || self.shared.views.load().1.is_synced()
     }
 
-    /// Waits until [`is_synced`](Self::is_synced) is true. Call this after [`join`](Self::join), which returns before any
-    /// property has arrived. On the first member of a cluster, this waits until a second member joins. If the
-    /// registry is disabled, this returns immediately.
+    /// Waits until [`is_synced`](Self::is_synced) is true. Call this after [`seek`](Self::seek) or [`join`](Self::join),
+    /// which return before any property has arrived.
+    ///
+    /// The first member of a cluster waits until a second member joins. If it is its own only seed, it waits just five
+    /// probe intervals, in case it has restarted and its cluster finds it.
+    ///
+    /// Newcomers that reach only each other look like a new cluster, and sync with each other. If you need the data of
+    /// a certain member, wait until its [`generation`](Self::generation) or one of its properties appears.
     ///
     /// # Errors
-    /// Fails if the node stops first.
+    /// Fails if the registry is disabled, if another live member has this node's name, or if the node stops first.
     pub async fn synced(&self) -> Result<(), Error> {
-        let is_synced = self.changes().wait_for(|()| self.is_synced()).await.is_ok();
-        if is_synced { Ok(()) } else { Err(self.ended().await) }
+        if !self.config().registry.enabled {
+            return Err(CommandError::Registry(RegistryError::Off).into());
+        }
+        if self.changes().wait_for(|()| self.is_synced() || self.view().is_duplicate()).await.is_err() {
+            return Err(self.ended().await);
+        }
+        if self.view().is_duplicate() || !self.is_synced() {
+            return Err(CommandError::NameTaken { name: self.config().name.clone(), contacted: 0 }.into());
+        }
+        Ok(())
     }
 }

@@ -20,7 +20,8 @@ impl Handle {
     /// with an actor or `Options::requests`; on other nodes, set it yourself.
     ///
     /// `timeout` covers the whole exchange, and is limited to 15 minutes. The TCP connection stays open for 3 seconds
-    /// after a response, so that another request to the same member can reuse it and take only one round trip.
+    /// after a response, so that another request to the same member can reuse it and take only one round trip. In a
+    /// burst, the requests above [the limits](tidings_core::config::Requests::open_max) wait for their turn.
     ///
     /// ```
     /// use std::time::Duration;

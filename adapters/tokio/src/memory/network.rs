@@ -1,6 +1,6 @@
 //! A network in memory, as a runtime on tokio's tasks and clock.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::future::{poll_fn, ready};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -24,7 +24,7 @@ const EPHEMERAL_PORT: u16 = 32_768;
 /// An in-memory network that connects members in one process. Clones refer to the same network.
 #[derive(Clone, Debug, Default)]
 pub struct Network {
-    ports: Arc<Mutex<HashMap<SocketAddr, Port>>>,
+    ports: Arc<Mutex<BTreeMap<SocketAddr, Port>>>,
 }
 
 /// An address that is bound.

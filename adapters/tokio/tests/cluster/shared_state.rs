@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_lite::future::poll_once;
-use tidings_core::{CommandError, Config, Event, Node, Output, RequestError, Time};
+use tidings_core::{CommandError, Config, Event, Node, Output, RequestError, Seeds, Time};
 use tidings_tokio::memory::Network;
 use tidings_tokio::{Error, Handle, MemberRequest, Notice, Options, mpsc, node};
 use tokio::task::JoinSet;
@@ -216,6 +216,102 @@ fn a_node_reports_an_address_that_peers_cannot_reach() {
         assert_eq!(
             outputs.filter(|it| matches!(it, Output::Event(Event::UnreachableAddress { .. }))).count(),
             reports
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_burst_of_requests_waits_within_its_timeout_up_to_a_limit() {
+    let network = Network::new();
+    let [a, _b] = [start(&network, 1, with_handler).await, start(&network, 2, with_handler).await];
+    let burst = |count, body: &'static str, timeout| {
+        let call = |a: Handle| async move {
+            let begun = Instant::now();
+            (a.request("n2", body, timeout).await, begun.elapsed().as_secs())
+        };
+        vec![a.clone(); count].into_iter().map(call).collect::<JoinSet<_>>()
+    };
+    for (result, _) in burst(1000, "echo", SECOND).join_all().await {
+        assert_eq!(result.unwrap(), "echo");
+    }
+
+    let _in_progress = burst(256, "hang", 60 * SECOND);
+    sleep(SECOND).await;
+    let mut by_seconds = BTreeMap::new();
+    for (result, seconds) in burst(5000, "echo", 2 * SECOND).join_all().await {
+        assert!(
+            matches!(result, Err(Error::Command(CommandError::Request(error))) if !error.may_have_executed())
+        );
+        *by_seconds.entry(seconds).or_insert(0) += 1;
+    }
+    assert_eq!(by_seconds, [(0, 5000 - 4096), (2, 4096)].into());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_names_the_tags_that_hide_its_support() {
+    let network = Network::new();
+    let [a, b] = [start(&network, 1, with_handler).await, start(&network, 2, with_handler).await];
+    for size in [509, 510, 511, 512, 509] {
+        // The key and the encoding take 7 bytes.
+        b.update_tags(vec![], vec![("k".into(), "x".repeat(size - 7))], true).await.unwrap();
+        sleep(SECOND).await;
+        match a.request("n2", "", SECOND).await {
+            Ok(_) => assert_eq!(size, 509),
+            Err(error) => assert!(size > 509 && error.to_string().contains("its tags"), "{size}: {error}"),
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn waiting_for_properties_without_the_registry_says_what_to_enable() {
+    let a = start(&Network::new(), 1, |_, _| {}).await;
+    let mut watch = a.watch_properties("");
+    assert_eq!(watch.next().await, None);
+    for error in [watch.error().unwrap(), a.synced().await.unwrap_err()] {
+        assert!(error.to_string().contains("registry.enabled"), "{error}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_duplicate_that_seeks_owns_nothing_and_its_calls_fail() {
+    let both = |config: &mut Config, options: &mut Options| {
+        with_registry(config, options);
+        with_handler(config, options);
+    };
+    let owned = |member: &Handle| {
+        let view = member.view();
+        (0..200).filter(|key| view.owner(&[*key], |_| true).is_some_and(|it| it.name() == "n1")).count()
+    };
+    for (size, seed) in [(1, 1), (2, 1), (2, 2), (4, 1), (4, 3)] {
+        let (network, mut members) = (Network::new(), Vec::new());
+        for n in 1..=size {
+            members.push(start(&network, n, both).await);
+        }
+        members[0].set_property("k", "original").await.unwrap();
+        sleep(10 * SECOND).await;
+        let before = owned(&members[0]);
+
+        let (mut config, mut options) = (Config::lan("n1", ([0; 4], 7946).into()), Options::default());
+        both(&mut config, &mut options);
+        let (twin, _, task) = node(config, options, network.host([10, 0, 0, 9])).unwrap();
+        tokio::spawn(task);
+        twin.seek(Seeds::new([format!("10.0.0.{seed}")], SECOND)).await.unwrap();
+        let is_taken = |result| matches!(result, Err(Error::Command(CommandError::NameTaken { .. })));
+        assert!(is_taken(twin.synced().await), "{size} {seed}");
+        for _ in 0..60 {
+            assert_eq!(owned(&twin), 0, "{size} {seed}");
+            // Without another member to vote, both lose the name, as in Serf.
+            assert!(size == 1 || owned(&members[0]) == before, "{size} {seed}");
+            sleep(SECOND).await;
+        }
+        assert!(is_taken(twin.set_property("k", "twin").await), "{size} {seed}");
+        assert!(is_taken(twin.user_event("deploy", "", false).await));
+        assert!(
+            twin.request("n1", "", SECOND).await.is_err() && twin.request("n2", "", SECOND).await.is_err()
+        );
+        assert!(
+            members.iter().all(|it| it.property("n1", "k").as_deref() == Some("original")),
+            "{size} {seed}"
         );
     }
 }

@@ -8,19 +8,21 @@ use std::time::Duration;
 use rcgen::{BasicConstraints, Certificate, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use tidings_core::{Config, Event, Status};
-use tidings_tokio::{Error, Events, Handle, Notice, Options, SpawnError};
+use tidings_tokio::{Error, Events, Handle, Notice, Options, SpawnError, Tls};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
-
-use super::transport::{self, Credentials};
 
 pub(super) const LOCALHOST: &str = "127.0.0.1";
 pub(super) const STREAM: u8 = 0;
 pub(super) const DATAGRAMS: u8 = 1;
 
 type Identity = (Certificate, KeyPair);
+
+pub(super) fn pem((certificate, key): Identity) -> [String; 2] {
+    [certificate.pem(), key.serialize_pem()]
+}
 
 pub(super) async fn soon<T>(future: impl Future<Output = T>) -> T {
     tokio::time::timeout(Duration::from_secs(60), future).await.expect("timed out")
@@ -58,27 +60,34 @@ impl Ca {
         Ca(CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap())
     }
 
+    pub(super) fn pem(&self) -> String {
+        self.0.pem()
+    }
+
     pub(super) fn issue(&self, ip: &str) -> Identity {
-        let key = KeyPair::generate().unwrap();
-        (CertificateParams::new([ip.to_owned()]).unwrap().signed_by(&key, &self.0).unwrap(), key)
+        self.issue_with(ip, |_| {})
+    }
+
+    pub(super) fn issue_with(&self, ip: &str, edit: fn(&mut CertificateParams)) -> Identity {
+        let (key, mut params) =
+            (KeyPair::generate().unwrap(), CertificateParams::new([ip.to_owned()]).unwrap());
+        edit(&mut params);
+        (params.signed_by(&key, &self.0).unwrap(), key)
     }
 
     pub(super) fn start(&self, config: Config) -> Member {
-        self.start_as(config, self.issue(LOCALHOST)).unwrap()
+        self.start_as(config, self, LOCALHOST).unwrap()
     }
 
-    /// Starts a member that trusts this CA. Its own certificate may come from another CA.
-    pub(super) fn start_as(
-        &self,
-        config: Config,
-        (certificate, key): Identity,
-    ) -> Result<Member, SpawnError> {
-        let [ca, chain, key] = [self.0.pem(), certificate.pem(), key.serialize_pem()].map(String::into_bytes);
-        let credentials = Credentials::from_pem(&ca, &chain, &key).unwrap();
+    /// Starts a member that trusts this CA, and the issuer of its own certificate.
+    pub(super) fn start_as(&self, config: Config, issuer: &Ca, ip: &str) -> Result<Member, SpawnError> {
+        let [certificate, key] = pem(issuer.issue(ip));
         let (sender, errors) = mpsc::unbounded_channel();
-        let on_error = move |_, error| drop(sender.send(error));
-        let (node, events) = transport::spawn(config, Options::default(), credentials, on_error)?;
-        Ok(Member { node, events, errors })
+        let tls = Tls::from_pem(self.pem() + &issuer.pem(), certificate, key)
+            .unwrap()
+            .on_error(move |_, error| drop(sender.send(error)));
+        let (node, events) = tls.spawn(config, Options::default())?;
+        Ok(Member { node, tls, events, errors })
     }
 
     /// Performs the client's side of the handshake, claiming to be port 1 of the IP address `claim`.
@@ -126,6 +135,7 @@ pub(super) async fn accept(
 
 pub(super) struct Member {
     pub(super) node: Handle,
+    pub(super) tls: Tls,
     events: Events,
     errors: mpsc::UnboundedReceiver<io::Error>,
 }

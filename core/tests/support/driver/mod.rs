@@ -3,6 +3,7 @@
 pub mod actors;
 #[path = "../../../../adapters/tokio/docs/hits.rs"]
 pub mod hits;
+pub mod promises;
 pub mod scripted;
 
 use std::future::Future;

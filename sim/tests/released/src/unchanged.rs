@@ -15,11 +15,6 @@ const EXAMPLES: &[(&str, &str, u32)] = &[
     ("442c6c57", "adapters/client/examples/http.rs", 0xa77f_9534),
     ("442c6c57", "sim/examples/lease.rs", 0xe02c_32a8),
     ("94df75ba", "adapters/tokio/examples/shards.rs", 0x3e08_c444),
-    ("94df75ba", "adapters/tokio/examples/tls/transport/datagrams.rs", 0x26c6_c56c),
-    ("94df75ba", "adapters/tokio/examples/tls/transport/handshake.rs", 0x158c_f368),
-    ("94df75ba", "adapters/tokio/examples/tls/transport/listener.rs", 0x0fcc_fe09),
-    ("94df75ba", "adapters/tokio/examples/tls/transport/mod.rs", 0x6d99_2280),
-    ("94df75ba", "adapters/tokio/examples/tls/transport/stream.rs", 0x1c01_3324),
     ("94df75ba", "core/examples/minimal.rs", 0xab13_29b7),
 ];
 

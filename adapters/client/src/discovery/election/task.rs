@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use tidings_core::Time;
 use tidings_core::discovery::{Candidate, ElectionRequest, ElectionState, Outcome};
-use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
 use super::{Election, State, elections};
 use crate::discovery::clock::Clock;
 use crate::discovery::error::Error;
+use crate::discovery::latest;
 use crate::discovery::store::Lease;
 use crate::discovery::timed;
 
@@ -21,7 +21,7 @@ pub(super) struct Task {
     clock: Clock,
     candidate: Candidate,
     seat: Option<Lease>,
-    state_tx: watch::Sender<State>,
+    state_tx: latest::Sender<State>,
     /// Why the last request about the lease failed.
     request_error: Option<Error>,
     /// Why the last wait for leadership failed. A full store fails only this wait, while renewals succeed.
@@ -42,7 +42,7 @@ impl Task {
         proposal: Arc<[u8]>,
         clock: Clock,
         candidate: Candidate,
-        state_tx: watch::Sender<State>,
+        state_tx: latest::Sender<State>,
     ) -> Task {
         let (seat, request_error, turn_error) = (None, None, None);
         Task {
@@ -59,7 +59,7 @@ impl Task {
         }
     }
 
-    pub(super) async fn run(mut self, mut guard_rx: watch::Receiver<()>) {
+    pub(super) async fn run(mut self, mut guard_rx: latest::Receiver<()>) {
         let (mut in_flight, mut wait_for_lead): (Option<RequestFuture>, Option<LeadFuture>) = (None, None);
         let mut is_active = true;
         loop {
@@ -84,6 +84,7 @@ impl Task {
             }
             let next = self.candidate.poll_timeout().map(|time| self.clock.instant(time));
             tokio::select! {
+                biased;
                 () = dropped(&mut guard_rx), if is_active => {
                     is_active = false;
                     let now = self.clock.now();
@@ -204,7 +205,7 @@ fn retried_error<T>(result: &Result<T, Error>) -> Option<Error> {
 }
 
 /// Completes when the other side is dropped.
-async fn dropped(guard_rx: &mut watch::Receiver<()>) {
+async fn dropped(guard_rx: &mut latest::Receiver<()>) {
     while guard_rx.changed().await.is_ok() {}
 }
 

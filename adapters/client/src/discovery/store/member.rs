@@ -269,6 +269,10 @@ impl Store for Member {
         })
     }
 
+    fn next_seed(&self) -> Option<u64> {
+        Some(self.node.next_seed())
+    }
+
     fn is_agent(&self) -> bool {
         true
     }

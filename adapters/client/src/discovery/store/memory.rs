@@ -1,22 +1,24 @@
 //! An in-memory store for tests, with fault injection: partitions, hangs and data loss.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{Boxed, Elections, Leader, Lease, Store, Version};
 use crate::discovery::error::Error;
 use crate::discovery::instance::Instance;
+use crate::discovery::latest;
 
 /// How long a read waits for a change.
 const WAIT: Duration = Duration::from_secs(55);
 
 /// An in-memory [`Store`] for tests. Clones share their data, so you can simulate several programs using one store.
 ///
-/// The store uses tokio's clock, so a test that pauses the clock does not have to wait for TTLs in real time.
+/// The store uses tokio's clock, so a test that pauses the clock does not have to wait for TTLs in real time. Such a
+/// test also replays exactly, including generated IDs and the jitter of retries.
 ///
 /// ```
 /// use std::time::Duration;
@@ -40,7 +42,8 @@ const WAIT: Duration = Duration::from_secs(55);
 pub struct Memory {
     state: Arc<Mutex<State>>,
     /// Something has changed.
-    changed: Arc<watch::Sender<()>>,
+    changed: Arc<latest::Sender<()>>,
+    seeds: Arc<AtomicU64>,
 }
 
 #[derive(Debug, Default)]
@@ -86,7 +89,7 @@ enum LinkState {
 
 impl Default for Memory {
     fn default() -> Self {
-        Memory { state: Arc::default(), changed: Arc::new(watch::Sender::new(())) }
+        Memory { state: Arc::default(), changed: Arc::new(latest::Sender::new(())), seeds: Arc::default() }
     }
 }
 
@@ -214,6 +217,7 @@ impl Memory {
                 return Ok((value, version));
             }
             tokio::select! {
+                biased;
                 _ = changed.changed() => {}
                 () = sleep_until(next.map_or(end, |next| next.min(end))) => {}
             }
@@ -301,6 +305,10 @@ impl Store for Memory {
             names.dedup();
             Ok(names)
         }))
+    }
+
+    fn next_seed(&self) -> Option<u64> {
+        Some(self.seeds.fetch_add(1, Ordering::Relaxed))
     }
 
     fn ballots(&self) -> Option<&dyn Elections> {

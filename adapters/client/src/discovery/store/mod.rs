@@ -13,6 +13,7 @@ pub mod member;
 pub mod memory;
 pub(super) mod record;
 #[cfg(feature = "zookeeper")]
+#[allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "it needs a real server")]
 pub(super) mod zookeeper;
 
 use std::pin::Pin;
@@ -144,6 +145,12 @@ pub trait Store: Send + Sync + 'static {
     /// [`deregister_after`](Instance::deregister_after).
     fn is_agent(&self) -> bool {
         false
+    }
+
+    /// For a store that can be simulated: a number that differs with each call, and replaces the system's randomness.
+    #[doc(hidden)]
+    fn next_seed(&self) -> Option<u64> {
+        None
     }
 
     /// Returns the store's `host:port`, or `None` (the default) if it has no network address.

@@ -7,5 +7,4 @@ mod hits;
 mod minimal;
 #[path = "../../../../../adapters/tokio/examples/shards.rs"]
 mod shards;
-#[path = "../../../../../adapters/tokio/examples/tls/transport/mod.rs"]
 mod transport;

@@ -7,7 +7,7 @@ mod records;
 mod semaphore;
 pub(super) mod transport;
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -50,9 +50,9 @@ pub(crate) struct Agent {
     /// Serialises requests per instance ID, so that no other registration takes an ID between check and write.
     lanes: [tokio::sync::Mutex<()>; LANES],
     /// Prefixed IDs of instances whose own ID was taken. They stay prefixed, or the instance would appear twice.
-    moved: Mutex<HashSet<String>>,
+    moved: Mutex<BTreeSet<String>>,
     /// Sessions that hold their lock.
-    leading: Mutex<HashSet<String>>,
+    leading: Mutex<BTreeSet<String>>,
 }
 
 impl Agent {
@@ -306,7 +306,7 @@ impl Store for Agent {
     }
 }
 
-fn locked(set: &Mutex<HashSet<String>>) -> MutexGuard<'_, HashSet<String>> {
+fn locked(set: &Mutex<BTreeSet<String>>) -> MutexGuard<'_, BTreeSet<String>> {
     set.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

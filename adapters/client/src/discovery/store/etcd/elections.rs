@@ -49,6 +49,7 @@ impl Etcd {
             if let Some(predecessor) = predecessor {
                 // Watch only the predecessor, so that a resignation does not make all candidates read the queue.
                 tokio::select! {
+                    biased;
                     changed = self.changed(&predecessor, version) => changed?,
                     changed = self.changed(&own, version) => changed?,
                     error = self.observe_renewals(seat, version, &mut observation) => return Err(error),
@@ -57,6 +58,7 @@ impl Etcd {
                 observation.deadline(record, seat).filter(|at| Instant::now() < *at)
             {
                 tokio::select! {
+                    biased;
                     changed = self.changed(&leader, version) => changed?,
                     changed = self.changed(&own, version) => changed?,
                     () = sleep_until(deadline) => {}

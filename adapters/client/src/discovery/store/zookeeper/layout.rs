@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use zookeeper_client::{CreateMode, Stat};
 
+use crate::discovery::clock::system_seed;
 use crate::discovery::error::Error;
 use crate::discovery::instance::{Health, Instance};
 use crate::discovery::store::record;
@@ -42,7 +43,7 @@ impl Layout {
     pub(super) fn node(self, id: &str) -> (String, CreateMode) {
         match self {
             Layout::Reception => {
-                let unique = uuid().replace('-', "");
+                let unique = uuid(system_seed()).replace('-', "");
                 (format!("{PROTECTED}{unique}-{id}-"), CreateMode::EphemeralSequential)
             }
             Layout::Curator => (id.to_owned(), CreateMode::Ephemeral),
@@ -154,7 +155,7 @@ fn millis() -> u64 {
 
 /// The node name for a new candidate, without its sequence number.
 pub(super) fn seat() -> String {
-    format!("{PROTECTED}{}{LATCH}", uuid())
+    format!("{PROTECTED}{}{LATCH}", uuid(system_seed()))
 }
 
 /// The sequence number of a candidate's node. `None`: it is not a candidate.

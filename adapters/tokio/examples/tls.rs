@@ -1,20 +1,16 @@
 //! A cluster member that uses only mutual TLS over TCP. It prints membership changes, and leaves on Ctrl-C.
 //!
 //! ```text
-//! cargo run --example tls -- ca.pem a.pem a.key a 127.0.0.1:7946
-//! cargo run --example tls -- ca.pem b.pem b.key b 127.0.0.1:7947 127.0.0.1:7946
+//! cargo run --features tls --example tls -- ca.pem a.pem a.key a 127.0.0.1:7946
+//! cargo run --features tls --example tls -- ca.pem b.pem b.key b 127.0.0.1:7947 127.0.0.1:7946
 //! ```
 //!
 //! The crate's README shows how to create the certificates.
 
-mod transport;
-
 use std::pin::pin;
 
 use tidings_core::{Config, Event};
-use tidings_tokio::{Notice, Options};
-
-use crate::transport::Credentials;
+use tidings_tokio::{Notice, Options, Tls};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
@@ -23,12 +19,10 @@ async fn main() -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
         return Err("usage: tls CA CERTIFICATE KEY NAME ADDRESS [JOIN...]".into());
     };
     let read = |path| std::fs::read(path).map_err(|error| format!("cannot read {path}: {error}"));
-    let credentials = Credentials::from_pem(&read(ca)?, &read(certificate)?, &read(key)?)?;
+    let tls = Tls::from_pem(read(ca)?, read(certificate)?, read(key)?)?
+        .on_error(|peer, error| eprintln!("connection with {peer} failed: {error}"));
 
-    let config = Config::lan(name, addr.parse()?);
-    let (node, mut events) = transport::spawn(config, Options::default(), credentials, |peer, error| {
-        eprintln!("connection with {peer} failed: {error}");
-    })?;
+    let (node, mut events) = tls.spawn(Config::lan(name, addr.parse()?), Options::default())?;
     if !seeds.is_empty() {
         node.join(seeds.to_vec(), false).await?;
     }
