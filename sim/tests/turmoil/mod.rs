@@ -1,5 +1,6 @@
 //! Embedded members inside turmoil, through the `turmoil` feature of `tidings-tokio`.
 
+mod api;
 mod guide;
 mod hits;
 mod member;
