@@ -23,7 +23,8 @@ async fn a_member_that_ignores_its_lost_name_does_not_overwrite_properties() {
         while !matches!(own.next().await.unwrap(), Notice::Event(event) if matches!(*event, Event::NameLost { .. }))
         {
         }
-        duplicate.set_property("key", "after the vote").await.unwrap();
+        let error = duplicate.set_property("key", "after the vote").await.unwrap_err();
+        assert!(error.to_string().contains("already named"), "{error}");
         duplicate.join(seed, false).await.unwrap_err();
         holder.set_property("key", "last").await.unwrap();
         let mut values = Vec::new();
