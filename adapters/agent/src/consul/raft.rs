@@ -28,7 +28,10 @@ pub(super) async fn configuration(api: &ConsulApi, request: &Request) -> Result<
     if let Some(host) = single_server(api, is_stale).await? {
         return only(&host.node, host.is_alive);
     }
-    let report = match (report(api, is_stale).await, &api.store.peers().peers[..]) {
+    let (report, mut peers) = (report(api, is_stale).await, api.store.peers().peers);
+    // The last known leader is listed again as a voter.
+    peers.dedup();
+    let report = match (report, &peers[..]) {
         // No replica can describe a store whose only server is down.
         (Err(_), [server]) if is_stale && api.registry.consul.is_on => return only(server, false),
         (report, _) => report?,
