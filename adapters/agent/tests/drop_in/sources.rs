@@ -207,3 +207,16 @@ fn commands_honor_consuls_variables_for_tls() {
     assert!(members("CONSUL_HTTP_SSL_VERIFY=false TIDINGS_HTTP_CA_FILE=other.crt").is_err());
     assert!(members("CONSUL_HTTP_SSL_VERIFY=maybe").unwrap_err().contains("must be true or false"));
 }
+
+#[test]
+fn the_services_of_a_file_that_is_named_again_win_again() {
+    if !many_ips_or_skip() {
+        return;
+    }
+    let (site, ip) = (Site::new(), own_ip());
+    site.write("a.json", r#"{"service": {"id": "db", "name": "a"}}"#);
+    site.write("b.json", r#"{"service": {"id": "db", "name": "b"}}"#);
+    let _agent = site.start(ip, "-server -config-file=a.json -config-file=b.json -config-file=./a.json");
+    let services = crate::support::web::request((ip, 8500).into(), "GET", "/v1/agent/services", "").json();
+    assert_eq!(services["db"]["Service"], "a");
+}

@@ -100,6 +100,7 @@ impl Arguments {
     }
 
     fn read_files(&self, input: &mut Input) {
+        const LOCAL_CONFIG: &str = "$CONSUL_LOCAL_CONFIG";
         let files = self.files();
         input.signs.needs_image = files.is_image_unreadable;
         input.problems.extend(files.problems);
@@ -115,13 +116,14 @@ impl Arguments {
         let is_written = |text: &str| texts.values().flatten().any(|it| it.trim() == text.trim());
         let local_text = self.image.local_config.as_deref().filter(|text| !is_written(text));
         let (mut parsed, mut local_config) = (BTreeMap::<PathBuf, Source>::new(), Source::default());
-        let mut was_read = BTreeSet::new();
-        for entry in files.entries {
+        let (mut was_read, mut positions) = (BTreeSet::new(), BTreeMap::new());
+        for (position, entry) in files.entries.into_iter().enumerate() {
             let file = match entry {
                 Entry::File(file) => file,
                 Entry::LocalConfig => {
                     if let Some(text) = local_text {
-                        local_config = input.parse("$CONSUL_LOCAL_CONFIG".as_ref(), text, Format::Json);
+                        positions.insert(LOCAL_CONFIG.into(), position);
+                        local_config = input.parse(LOCAL_CONFIG.as_ref(), text, Format::Json);
                         input.merge(local_config.values.clone());
                     }
                     continue;
@@ -146,6 +148,7 @@ impl Arguments {
                     Source { has_problems: true, ..Source::default() }
                 }
             };
+            positions.insert(if is_replaced { LOCAL_CONFIG.into() } else { id.clone() }, position);
             parsed.insert(id, source.clone());
             if file.was_read {
                 input.merge_released(&source);
@@ -166,6 +169,8 @@ impl Arguments {
             }
             input.merge(source.values);
         }
+        // The last definition of an ID wins, so a file counts where it is named last.
+        input.located.definitions.sort_by_cached_key(|it| positions.get(&identity(&it.file)).copied());
         input.merge_released(&local_config);
         input.newly_read.retain(|path| !was_read.contains(&identity(path)));
     }
