@@ -141,7 +141,7 @@ impl Arguments {
                 }
                 (None, Ok(text)) => {
                     input.doubts.extend(file.format.is_none().then(|| skipped_by_consul(path)));
-                    input.parse(path, text, file.format.unwrap_or(Format::Hcl))
+                    input.parse(path, text, file.format.unwrap_or(Format::Json))
                 }
                 (None, Err(reason)) => {
                     input.problems.push(ConfigError::read(path, reason.clone()));
