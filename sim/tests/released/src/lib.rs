@@ -7,6 +7,7 @@
 #![allow(deprecated, reason = "what was released stays, under its old name, too")]
 #![allow(unused, clippy::all, reason = "it is as its users wrote it")]
 
+mod agent;
 mod docs;
 mod names;
 mod programs;
