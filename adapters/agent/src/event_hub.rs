@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use tidings_core::{Event, QueryId};
 use tokio::sync::mpsc;
 
-use crate::handlers::EventFilter;
+use crate::config::handlers::filter::EventFilter;
 use crate::log::Log;
 use crate::util::mutex::lock;
 

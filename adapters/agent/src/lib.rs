@@ -75,6 +75,7 @@ mod counters;
 mod daemon;
 #[doc(hidden)]
 pub mod dns;
+mod dns_status;
 mod event_hub;
 mod federation;
 #[doc(hidden)]

@@ -188,7 +188,7 @@ mod tests {
                 let stream: Connection = match &certificates {
                     None => Box::new(stream),
                     Some(certificates) => {
-                        let mut config = (*certificates.current()).clone();
+                        let mut config = (*certificates.subscribe().borrow().config()).clone();
                         config.alpn_protocols = vec![b"h2".to_vec()];
                         match TlsAcceptor::from(Arc::new(config)).accept(stream).await {
                             Ok(stream) => Box::new(stream),

@@ -2,8 +2,6 @@
 //!
 //! Each probe opens its own connection. URLs and redirects are parsed as in browsers, and the response size is bounded.
 
-use std::borrow::Cow;
-use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -15,12 +13,12 @@ use tidings_core::registry::check::Health;
 use tidings_net::dial;
 use tidings_net::tls::{self, Connection, Trust};
 use tokio::time::{Instant, timeout_at};
-use url::{ParseError, Position, Url};
+use url::{Position, Url};
 
 use super::exchange::{ProbeResponse, exchange};
 use super::outcome::Outcome;
 use crate::catalog::NonstandardIpv4;
-use crate::catalog::with_default_host;
+use crate::config::handlers::http_url::{parse, require_http};
 use crate::util::masked_url::MaskedUrl;
 
 const REDIRECTS_MAX: usize = 10;
@@ -122,34 +120,6 @@ fn require_unambiguous(url: &str) -> Result<(), String> {
     NonstandardIpv4::in_url(url)
         .filter(NonstandardIpv4::is_ambiguous)
         .map_or(Ok(()), |host| Err(host.to_string()))
-}
-
-/// Parses an HTTP or HTTPS URL. The scheme is optional, as in `localhost:8000/health`.
-pub(crate) fn parse(text: &str) -> Result<Url, String> {
-    let text = &*with_default_host(&unbracketed(text.trim()));
-    let scheme = text.split(':').next().unwrap_or_default();
-    let has_scheme =
-        text.contains("://") || ["http", "https"].iter().any(|it| scheme.eq_ignore_ascii_case(it));
-    let url = if has_scheme { Url::parse(text) } else { Url::parse(&format!("http://{text}")) };
-    require_http(url)
-}
-
-/// A URL without the brackets around an IPv4 address, which Go's clients write and read, though only IPv6 ones have them.
-fn unbracketed(text: &str) -> Cow<'_, str> {
-    match text.split_once('[').and_then(|(before, rest)| Some((before, rest.split_once(']')?))) {
-        Some((before, (host, behind))) if host.parse::<Ipv4Addr>().is_ok() => {
-            format!("{before}{host}{behind}").into()
-        }
-        _ => text.into(),
-    }
-}
-
-fn require_http(url: Result<Url, ParseError>) -> Result<Url, String> {
-    let url = url.map_err(|error| format!("invalid URL: {error}"))?;
-    match url.scheme() {
-        "http" | "https" => Ok(url),
-        other => Err(format!("unsupported protocol scheme {other:?}")),
-    }
 }
 
 /// Resolves a `Location` header, preserving bytes that are not UTF-8.

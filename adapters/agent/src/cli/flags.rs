@@ -69,12 +69,12 @@ fn render_usage(command: Command) -> String {
 }
 
 /// The flags that the help lists.
-fn documented(command: &Command) -> impl Iterator<Item = &Arg> {
+pub(crate) fn documented(command: &Command) -> impl Iterator<Item = &Arg> {
     command.get_arguments().filter(|arg| arg.get_long().is_some() && !arg.is_hide_set())
 }
 
 /// A flag's help, followed by its default value.
-fn description(arg: &Arg) -> String {
+pub(crate) fn description(arg: &Arg) -> String {
     let help = arg.get_help().map(ToString::to_string).unwrap_or_default();
     match arg.get_default_values() {
         [default] if !arg.is_hide_default_value_set() => format!("{help} [default: {}]", default.display()),
@@ -82,7 +82,7 @@ fn description(arg: &Arg) -> String {
     }
 }
 
-fn configure(command: Command) -> Command {
+pub(crate) fn configure(command: Command) -> Command {
     command.disable_help_flag(true).disable_version_flag(true).args_override_self(true)
 }
 
@@ -225,45 +225,6 @@ pub(crate) fn integer(text: &str) -> Result<i64, &'static str> {
 /// Reads the number of a port; 0 stands for none.
 pub(crate) fn port(text: &str) -> Result<u16, &'static str> {
     u16::try_from(integer(text)?).map_err(|_| "the port must be a number from 1 to 65535")
-}
-
-/// A flag as packages show it: in manual pages and shell completions.
-#[cfg(test)]
-pub(crate) struct FlagHelp {
-    /// Without dashes.
-    pub(crate) name: String,
-    /// What its value is called; `None`: a switch.
-    pub(crate) value: Option<String>,
-    pub(crate) help: String,
-}
-
-/// The flags of the agent, sorted by name.
-#[cfg(test)]
-pub(crate) fn of_agent() -> Vec<FlagHelp> {
-    let flags = crate::config::Flags::all().into_iter().map(|flag| FlagHelp {
-        name: flag.name.to_owned(),
-        value: Some(flag.value.to_owned()).filter(|value| !value.is_empty()),
-        help: flag.help,
-    });
-    flags.collect()
-}
-
-/// The flags of a client command, sorted by name.
-#[cfg(test)]
-pub(crate) fn shown<F: Parser>() -> Vec<FlagHelp> {
-    let mut command = configure(F::command());
-    command.build();
-    let mut flags: Vec<FlagHelp> = documented(&command).filter_map(shown_flag).collect();
-    flags.sort_by(|a, b| a.name.cmp(&b.name));
-    flags
-}
-
-#[cfg(test)]
-fn shown_flag(arg: &Arg) -> Option<FlagHelp> {
-    let name = arg.get_long()?.to_owned();
-    let is_switch = arg.get_value_parser().type_id() == std::any::TypeId::of::<bool>();
-    let value = arg.get_value_names().and_then(|names| names.first()).map(ToString::to_string);
-    Some(FlagHelp { name, value: value.filter(|_| !is_switch), help: description(arg) })
 }
 
 /// How a client command parses flags and reports errors.

@@ -48,6 +48,7 @@ use self::serf::{
 };
 use self::store::{backup, recover, session, status};
 use self::terminal::{Failure, Terminal, without_control_characters};
+use crate::util::flag_syntax::is_named_consul;
 use crate::util::flag_syntax::with_plain_dash;
 
 /// A command as the dispatcher sees it.
@@ -61,7 +62,7 @@ struct Command {
     flag_style: fn(&[OsString]) -> FlagStyle,
     /// The flags, for manual pages and completions.
     #[cfg(test)]
-    flags: fn() -> Vec<flags::FlagHelp>,
+    flags: fn() -> Vec<packaging::flag_help::FlagHelp>,
     /// Runs the command with the arguments after its name, and returns the exit status.
     run: fn(&[OsString], &mut Terminal<'_>) -> u8,
 }
@@ -81,7 +82,7 @@ macro_rules! client {
             usage: flags::usage::<$flags>,
             flag_style: $flag_style,
             #[cfg(test)]
-            flags: flags::shown::<$flags>,
+            flags: packaging::flag_help::shown::<$flags>,
             run: |words, terminal| run_client(($flag_style)(words), words, terminal, $run),
         }
     };
@@ -95,7 +96,7 @@ const COMMANDS: &[Command] = &[
         usage: crate::config::Flags::usage,
         flag_style: |_| FlagStyle::Serf,
         #[cfg(test)]
-        flags: flags::of_agent,
+        flags: packaging::flag_help::of_agent,
         run: |words, _| crate::start::run(words),
     },
     client!(Own, blued::AppsFlags, blued::apps, "apps", "Lists the apps registered with the agent"),
@@ -271,12 +272,13 @@ pub fn run(
 
 /// `serf_help` is the stream for `-h` where Serf has it too: of the program, and of Serf's commands.
 fn dispatch(args: &[OsString], serf_help: Stream, terminal: &mut Terminal<'_>) -> u8 {
+    crate::util::version::set_commit(crate::daemon::COMMIT);
     if let Some(outcome) = guard::dispatch(args) {
         return u8::from(outcome.is_err());
     }
     match args.split_first() {
         Some((first, words)) if first == "help" => return help::run(words, terminal),
-        Some((first, words @ [_, ..])) if first == "validate" && crate::start::is_named_consul() => {
+        Some((first, words @ [_, ..])) if first == "validate" && is_named_consul() => {
             return translation::validate(words);
         }
         Some((first, words)) if first == complete::NAME => return complete::run(words, terminal),

@@ -2,6 +2,8 @@
 
 use std::io::{self, Write};
 
+use tidings_client::discovery;
+
 use crate::util::quote::{EscapedText, Quoted};
 use crate::util::text;
 
@@ -104,4 +106,10 @@ pub(crate) fn no_words(words: &[String]) -> Result<(), Failure> {
 /// Fails with `message` and the usage if there is no positional argument.
 pub(crate) fn require_words(words: &[String], message: &'static str) -> Result<(), Failure> {
     if words.is_empty() { Err(Failure::Usage(Some(message))) } else { Ok(()) }
+}
+
+impl From<discovery::Error> for Failure {
+    fn from(error: discovery::Error) -> Failure {
+        Failure::because("Error", EscapedText(&error.to_string()))
+    }
 }

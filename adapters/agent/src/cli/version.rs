@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 
 use super::terminal::Terminal;
-use crate::util::version::COMMIT;
+use crate::daemon::COMMIT;
 pub(crate) use crate::util::version::VERSION;
 
 pub(crate) fn usage() -> String {

@@ -19,7 +19,7 @@ use super::settings::sections::ConsulMode;
 use super::settings::values::Settings;
 use super::wan::WanConfig;
 use crate::catalog::{Allowed, check_meta, pairs};
-use crate::handlers::watch::WatchConfig;
+use crate::config::handlers::watch::WatchConfig;
 use crate::store::announce::RESERVED;
 use crate::store::replicated::files::is_replica_dir;
 use crate::store::{EtcdConfig, ReplicaConfig};

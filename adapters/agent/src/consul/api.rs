@@ -11,7 +11,7 @@ use super::traffic::Traffic;
 use crate::catalog::LiveCatalog;
 use crate::config::{HttpConfig, RegistryConfig};
 use crate::control::Control;
-use crate::dns::Counts;
+use crate::dns_status::counts::Counts;
 use crate::federation::Federation;
 use crate::lookup::Lookups;
 use crate::operations::{Operator, Process};

@@ -29,7 +29,7 @@ pub(crate) mod fuzz;
 mod gateway_server;
 mod history;
 mod parameters;
-mod query;
+pub(crate) mod query;
 mod raft;
 mod remote_dc;
 mod routes;
@@ -41,6 +41,8 @@ mod traffic;
 mod unsupported;
 
 pub(crate) use self::acl::{Permission, TokenInfo};
+#[cfg(feature = "simulation")]
+pub(crate) use self::server::SIMULATED_LISTENER;
 pub(crate) use self::server::{Bound, MemberRequests, load_certificates};
 pub use self::server::{Server, Setup};
 pub use crate::operations::ReloadRequest;

@@ -23,7 +23,7 @@ use super::traffic::Traffic;
 use crate::catalog::LiveCatalog;
 use crate::config::{HttpConfig, RegistryConfig, StoreConfig};
 use crate::control::Control;
-use crate::dns::{self, Counts};
+use crate::dns_status::counts::Counts;
 use crate::federation::Federation;
 use crate::handlers::watch::Watches;
 use crate::lookup::Lookups;
@@ -58,13 +58,17 @@ pub(crate) struct Bound {
     pub(crate) certificates: Option<Arc<Certificates>>,
 }
 
+/// Takes the place of the HTTP listener in the agent's simulation.
+#[cfg(feature = "simulation")]
+pub(crate) static SIMULATED_LISTENER: std::sync::OnceLock<fn(Arc<ConsulApi>)> = std::sync::OnceLock::new();
+
 impl Bound {
     pub(crate) fn serve(
         self,
         registry: &RegistryConfig,
         lookups: Arc<Lookups>,
         operator: &Operator,
-        dns: Option<&dns::Server>,
+        dns: Option<(u16, Arc<Counts>)>,
         store: store::StoreHandle,
         members: MemberRequests,
     ) -> Server {
@@ -73,8 +77,8 @@ impl Bound {
             registry: registry.clone(),
             directory: lookups.catalog.clone(),
             control: operator.control.clone(),
-            dns_port: dns.map(|dns| dns.addr().port()),
-            dns_counts: dns.map(dns::Server::counts).unwrap_or_default(),
+            dns_port: dns.as_ref().map(|(port, _)| *port),
+            dns_counts: dns.map(|(_, counts)| counts).unwrap_or_default(),
             certificates: self.certificates,
             // `lookups` has them.
             queries: None,
@@ -250,8 +254,10 @@ impl Server {
             process: process.clone(),
             operator,
         });
-        #[cfg(test)]
-        crate::simulation::serve_clients(Arc::clone(&api));
+        #[cfg(feature = "simulation")]
+        if let Some(serve) = SIMULATED_LISTENER.get() {
+            serve(Arc::clone(&api));
+        }
         tasks.extend(members.serve(&api));
         tasks.push(task::spawn(replication::follow(Arc::clone(&api))));
         tasks.push(task::spawn(super::servers::publish_port(

@@ -54,9 +54,11 @@ use crate::persist::SnapshotMembers;
 use crate::rpc::{self, Server};
 use crate::util::listen::{self, RpcListener};
 use crate::util::threads::NodeThread;
-use crate::util::{env, task};
+use crate::util::{env, task, version};
 use crate::{consul, dns};
 
+/// The commit that `build.rs` has found, or nothing.
+pub(crate) const COMMIT: &str = env!("TIDINGS_COMMIT");
 /// Time at shutdown for the last events to reach the log and the streams.
 const LAST_EVENTS: Duration = Duration::from_millis(500);
 
@@ -96,6 +98,7 @@ impl Agent {
         config: &AgentConfig,
         log: Log,
     ) -> Result<Agent, StartError> {
+        version::set_commit(COMMIT);
         config.check_core().map_err(StartError::Settings)?;
         log.info("agent", format_args!("Serf agent starting"));
         let mut core = config.core.clone();

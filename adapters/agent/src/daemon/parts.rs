@@ -201,7 +201,14 @@ impl BoundParts {
         {
             let slot = if self.http.is_some() { &mut parts.http } else { &mut parts.forwarded_only };
             let (http, store) = (self.http.unwrap_or_default(), StoreHandle(parts.store.clone()));
-            let server = http.serve(registry, lookups, operator, parts.dns.as_ref(), store, self.members);
+            let server = http.serve(
+                registry,
+                lookups,
+                operator,
+                parts.dns.as_ref().map(|dns| (dns.addr().port(), dns.counts())),
+                store,
+                self.members,
+            );
             *slot = Some(server);
         } else {
             // Otherwise the HTTP server updates the catalog.
@@ -212,7 +219,9 @@ impl BoundParts {
 }
 
 fn bind_http(config: &HttpConfig, socket_mode: u32) -> Result<consul::Bound, StartError> {
-    env::simulated!(_ => Ok(consul::Bound::default()));
+    if env::is_simulated() {
+        return Ok(consul::Bound::default());
+    }
     let certificates = consul::load_certificates(config)?;
     let sockets = config.endpoints().into_iter().map(|endpoint| {
         endpoint.bind(socket_mode).map_err(|error| match endpoint.is_https() {
@@ -274,7 +283,9 @@ fn dev_store(config: &AgentConfig) -> Result<Option<DevStore>, DataError> {
 }
 
 fn bind_dns(registry: &RegistryConfig) -> Result<Option<dns::Bound>, StartError> {
-    env::simulated!(_ => Ok(None));
+    if env::is_simulated() {
+        return Ok(None);
+    }
     let dns = registry.dns.as_ref().map(|dns| dns::Bound::build(dns, registry.dns_addrs())).transpose();
     dns.map_err(StartError::listen(Interface::Dns))
 }

@@ -39,7 +39,7 @@ pub(crate) enum Signals {
         hangup: Signal,
         user1: Signal,
     },
-    #[cfg(test)]
+    #[cfg(feature = "simulation")]
     Simulated(tokio::sync::mpsc::UnboundedReceiver<AgentSignal>),
 }
 
@@ -62,7 +62,7 @@ impl Signals {
                 _ = hangup.recv() => AgentSignal::Reload,
                 _ = user1.recv() => AgentSignal::Metrics,
             },
-            #[cfg(test)]
+            #[cfg(feature = "simulation")]
             Signals::Simulated(signals) => signals.recv().await.expect("the world outlives its processes"),
         }
     }

@@ -22,12 +22,10 @@
 //! | `server` | sockets |
 //! | `multicast` | mDNS messages for discovery on the local network |
 //! | `srv` | looks up SRV records at the system's name servers, to find seeds |
-//! | `counts` | query counters |
 //! | `fuzz` | the fuzz target |
 
 mod answer;
 mod authorize;
-mod counts;
 mod datagrams;
 mod decode;
 mod encode;
@@ -42,7 +40,6 @@ mod question;
 mod reach;
 mod record;
 mod recursor;
-pub(crate) mod recursor_health;
 mod request;
 mod respond;
 mod server;
@@ -50,10 +47,10 @@ pub(crate) mod srv;
 mod truncate;
 mod zone;
 
-pub use self::counts::Counts;
 pub(crate) use self::recursor::probe;
 pub(crate) use self::server::{Bound, BoundAddr};
 pub use self::server::{Limits, NamesTooLong, Server, Setup, Sockets};
 /// Its former path.
 #[doc(hidden)]
 pub use crate::config::Truncation;
+pub use crate::dns_status::counts::Counts;

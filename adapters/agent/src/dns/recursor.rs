@@ -16,9 +16,9 @@ use super::encode::query;
 use super::loops::{LoopDetector, Looped};
 use super::name::Name;
 use super::record::{Edns, IN, Rcode, Record, kind};
-use super::recursor_health::{RecursorError, RecursorHealth};
 use super::request::{Request, bit};
 use super::truncate::{SizeLimit, Transport};
+use crate::dns_status::recursor_health::{RecursorError, RecursorHealth};
 use crate::log::Log;
 
 /// Records taken from one answer; further ones are left out.

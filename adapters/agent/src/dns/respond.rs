@@ -9,7 +9,6 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::answer::{Lookup, Outcome, is_address_query, soa};
-use super::counts::{Counts, QueryKind};
 use super::encode::Style;
 use super::listed::{self, Client, Listing, Listings};
 use super::name::Name;
@@ -23,6 +22,7 @@ use super::zone::{Domain, Zone};
 use crate::access::{Caller, Credentials, Gate};
 use crate::catalog::LiveCatalog;
 use crate::config::DnsConfig;
+use crate::dns_status::counts::{Counts, QueryKind};
 use crate::lookup::Lookups;
 use crate::lookup::near::Source;
 use crate::util::bulk;

@@ -14,7 +14,6 @@ use tokio::sync::{Notify, Semaphore};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::counts::Counts;
 use super::datagrams::Datagrams;
 use super::recursor::Recursors;
 use super::respond::{Responder, Response};
@@ -23,6 +22,7 @@ use super::zone::Zone;
 use crate::access::Gate;
 use crate::catalog::LiveCatalog;
 use crate::config::{DnsConfig, RegistryConfig};
+use crate::dns_status::counts::Counts;
 use crate::log::{Level, Log};
 use crate::lookup::Lookups;
 use crate::util::errors::ListenError;

@@ -5,7 +5,6 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `filter`, `plan` | parsing of event filters, targets and limits |
 //! | `set` | all handlers, and how they change while the agent runs |
 //! | `services` | changes of the catalog as events |
 //! | `watch` | Consul's watches, which invoke a script or a webhook with the result of a blocking query |
@@ -17,10 +16,8 @@
 
 mod answers;
 mod counts;
-mod filter;
 mod input;
 mod outcome;
-mod plan;
 mod queue;
 mod script;
 mod services;
@@ -29,7 +26,6 @@ mod socket;
 pub(crate) mod watch;
 mod webhook;
 
-pub use self::filter::{EventFilter, EventScript, InvalidFilter};
-pub(crate) use self::plan::{HandlerSpec, read};
 pub(crate) use self::set::Report;
 pub use self::set::{Handlers, Job};
+pub use crate::config::handlers::filter::{EventFilter, EventScript, InvalidFilter};

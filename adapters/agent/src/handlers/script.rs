@@ -14,12 +14,12 @@ use tokio::process::{Child, Command};
 use tokio::sync::Semaphore;
 
 use super::outcome::{NotStarted, Outcome};
+use crate::config::handlers::SHELL;
 use crate::util::child_process::ChildGuard;
 use crate::util::errors::not_started;
 use crate::util::output::OutputTail;
 use crate::util::{child_process, duration, task};
 
-pub(super) const SHELL: &str = "/bin/sh";
 /// Bytes read at a time.
 const CHUNK: usize = 4096;
 /// Bytes that a pipe holds.

@@ -10,11 +10,11 @@ use tidings_core::registry::catalog::Catalog;
 use tidings_core::registry::service::Text;
 use tokio::sync::watch;
 
-use super::filter::EventFilter;
 use super::input::Trigger;
 use super::queue::{Queue, QueuedEvent};
 use crate::catalog::LiveCatalog;
 use crate::catalog::json;
+use crate::config::handlers::filter::EventFilter;
 use crate::store::announce::is_reserved;
 use crate::util::{bulk, task};
 

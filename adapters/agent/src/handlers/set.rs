@@ -13,12 +13,12 @@ use tokio::sync::watch;
 
 use super::answers;
 use super::counts::Counts;
-use super::filter::{EventFilter, EventScript};
 use super::input::Trigger;
-use super::plan::{Action, HandlerSpec};
 use super::queue::{HandlerContext, Queue, QueuedEvent, Totals};
 use super::services::{self, Subscription};
 use crate::catalog::LiveCatalog;
+use crate::config::handlers::filter::{EventFilter, EventScript};
+use crate::config::handlers::plan::{Action, HandlerSpec};
 use crate::log::Log;
 use crate::util::mutex::lock;
 use crate::util::task;

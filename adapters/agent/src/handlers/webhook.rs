@@ -7,46 +7,13 @@ use http::{HeaderMap, HeaderValue, Method};
 use tidings_net::http::Client;
 use tidings_net::http::HttpError;
 use tidings_net::tls::Security;
-use url::{Position, Url};
+use url::Position;
 
 use super::outcome::{NotStarted, Outcome};
 use crate::catalog::NonstandardIpv4;
 use crate::checks::http as web;
-use crate::util::masked_url::MaskedUrl;
+use crate::config::handlers::http_url::WebhookUrl;
 use crate::util::output::OutputTail;
-
-/// A webhook's URL, which remembers a nonstandard IPv4 address as it was written.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct WebhookUrl {
-    url: Url,
-    pub(super) nonstandard: Option<NonstandardIpv4>,
-}
-
-impl WebhookUrl {
-    pub(super) fn parse(text: &str) -> Result<WebhookUrl, String> {
-        Ok(WebhookUrl { url: web::parse(text)?, nonstandard: NonstandardIpv4::in_url(text) })
-    }
-
-    /// The text that parses back to this URL, including its password.
-    pub(super) fn text(&self) -> String {
-        let host = self
-            .nonstandard
-            .as_ref()
-            .map_or(&self.url[Position::BeforeHost..Position::AfterHost], |it| it.as_str());
-        format!("{}{host}{}", &self.url[..Position::BeforeHost], &self.url[Position::AfterHost..])
-    }
-
-    pub(super) fn shown(&self) -> String {
-        MaskedUrl::without_path(&self.text()).to_string()
-    }
-
-    /// Whether two URLs are equal apart from their passwords.
-    pub(super) fn has_same_target(&self, other: &WebhookUrl) -> bool {
-        let (ours, theirs) = (&self.url, &other.url);
-        ours[..Position::AfterUsername] == theirs[..Position::AfterUsername]
-            && ours[Position::BeforeHost..] == theirs[Position::BeforeHost..]
-    }
-}
 
 /// A webhook's client and path. Connections are reused.
 pub(super) struct Webhook {

@@ -24,6 +24,7 @@ pub(crate) mod template;
 
 use std::path::PathBuf;
 
+use http::StatusCode;
 use thiserror::Error;
 use tidings_core::registry::catalog::{Catalog, Instance};
 
@@ -33,6 +34,7 @@ use crate::access::{Caller, Denied, Gate, Resource};
 use crate::catalog::LiveCatalog;
 use crate::catalog::join_state::NotJoined;
 use crate::federation::Federation;
+use crate::web::Response;
 
 /// Everything that lookups read.
 pub(crate) struct Lookups {
@@ -82,4 +84,16 @@ pub(crate) fn instances<'a>(
     // Authorized by the name that was requested, so that a response is marked as filtered whether it exists or not.
     let sees_service = caller.sees(Resource::Service, name);
     catalog.service(name).filter(move |it| sees_service && caller.sees(Resource::Node, &**it.node.name()))
+}
+
+impl From<LookupError> for Response {
+    fn from(error: LookupError) -> Response {
+        match error {
+            LookupError::Denied(denied) => denied.into(),
+            LookupError::UnknownQuery => Response::error(StatusCode::NOT_FOUND, error.to_string()),
+            LookupError::Template(_) | LookupError::NotJoined(_) | LookupError::Unavailable => {
+                Response::refused(error.to_string())
+            }
+        }
+    }
 }

@@ -5,7 +5,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use super::operator::{OperationError, Operator};
-use crate::handlers::{HandlerSpec, Report};
+use crate::config::handlers::plan::HandlerSpec;
+use crate::handlers::Report;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -12,10 +12,11 @@ use super::examine::store::RecentFinding;
 use super::process::Process;
 use crate::access::{Caller, Denied};
 use crate::blued::Blued;
+use crate::config::handlers::filter::EventScript;
 use crate::control::Control;
 use crate::event_hub::Hub;
 use crate::federation::Federation;
-use crate::handlers::{EventScript, Handlers};
+use crate::handlers::Handlers;
 
 /// Shared handles to the parts that operations use.
 #[derive(Clone)]

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use tidings_client::protocol::StatsResponse;
 use tidings_core::Stats;
 
+use crate::config::handlers::filter::EventScript;
 use crate::control::Control;
-use crate::handlers::EventScript;
 
 pub(crate) fn response(control: &Control, scripts: &[EventScript], stats: &Stats) -> StatsResponse {
     let node = control.node();

@@ -16,7 +16,7 @@ use super::operator::{Lines, OperationError, Operator};
 use super::serf::query_id;
 use super::{authorize, payload};
 use crate::access::{Need, Resource};
-use crate::handlers::EventFilter;
+use crate::config::handlers::filter::EventFilter;
 use crate::log::{Level, Line, Subscription};
 use crate::util::{duration, task};
 

@@ -19,9 +19,9 @@ use tokio::time::timeout;
 
 use self::auth::ConfiguredKey;
 use crate::blued::Blued;
+use crate::config::handlers::filter::EventScript;
 use crate::control::Control;
 pub use crate::event_hub::Hub;
-use crate::handlers::EventScript;
 use crate::log::{Level, RateLimitedLog};
 use crate::operations::members::MembersCache;
 use crate::operations::{Operator, Process};

@@ -25,6 +25,7 @@ use crate::daemon::main_loop::{MainLoop, Outputs, leave_during_join};
 use crate::daemon::signals::{self, AgentSignal, Signals};
 use crate::log::{Console, Format, Level, Log, Syslog};
 pub use crate::persist::DataError;
+use crate::util::flag_syntax::is_named_consul;
 use crate::util::{bulk, child_process, task};
 
 /// Time for the last output to be read.
@@ -59,11 +60,6 @@ fn run_scoped(words: &[OsString], scope: Scope) -> u8 {
     outputs.errors.finish(LAST_OUTPUT);
     outputs.out.finish(LAST_OUTPUT);
     status
-}
-
-/// Whether the program was started as `consul`, through a link or a copy.
-pub(crate) fn is_named_consul() -> bool {
-    std::env::args_os().next().is_some_and(|program| std::path::Path::new(&program).ends_with("consul"))
 }
 
 fn run_with(words: &[OsString], scope: Scope, outputs: &Outputs) -> u8 {

@@ -46,6 +46,8 @@ pub(crate) mod request;
 pub(crate) mod serve;
 pub(crate) mod service;
 pub(crate) mod session_invalidation;
+#[cfg(feature = "simulation")]
+pub(crate) mod simulation;
 pub(crate) mod tenancy;
 pub(crate) mod tracker;
 pub(crate) mod transaction;

@@ -1,7 +1,7 @@
 //! What the agent takes from its machine, besides tokio's timers: the wall clock, randomness, threads and the network.
 //!
 //! The simulation in `tests/simulation` replaces all of these, so code that bypasses this module keeps a seed from
-//! replaying. Only the crate's unit tests are built with the hooks.
+//! replaying. The hooks exist only with the `simulation` feature.
 
 use std::fs::File;
 use std::io;
@@ -15,13 +15,19 @@ use tokio::task::JoinHandle;
 /// In a simulated process, returns this expression from the enclosing function.
 macro_rules! simulated {
     ($process:pat => $result:expr) => {
-        #[cfg(test)]
-        if let Some($process) = crate::simulation::Process::current() {
+        #[cfg(feature = "simulation")]
+        if let Some($process) = crate::util::simulation::machine() {
             return $result;
         }
     };
 }
 pub(crate) use simulated;
+
+/// A simulated agent opens no ports for clients.
+pub(crate) fn is_simulated() -> bool {
+    simulated!(_ => true);
+    false
+}
 
 pub(crate) fn now() -> DateTime<Utc> {
     simulated!(process => process.wall_clock());
@@ -30,19 +36,19 @@ pub(crate) fn now() -> DateTime<Utc> {
 
 /// Cryptographically secure random bytes.
 pub(crate) fn random<const N: usize>() -> Result<[u8; N], getrandom::Error> {
-    simulated!(process => Ok(process.random()));
+    simulated!(process => Ok(std::array::from_fn(|_| process.random() as u8)));
     let mut bytes = [0; N];
     getrandom::fill(&mut bytes).map(|()| bytes)
 }
 
 /// Runs file I/O or a long computation on another thread.
 pub(crate) fn spawn_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
-    simulated!(process => process.spawn_blocking(work));
+    simulated!(process => crate::util::task::spawn(crate::util::simulation::run_blocking(process, Box::new(work))));
     tokio::task::spawn_blocking(work)
 }
 
 /// Precedes each change to the data directory, so that a simulated disk can fail, delay or tear it.
-#[cfg_attr(not(test), expect(unused_variables))]
+#[cfg_attr(not(feature = "simulation"), expect(unused_variables))]
 pub(crate) fn before_write(bytes: usize, appended_to: Option<&File>) -> io::Result<()> {
     simulated!(process => process.before_write(bytes, appended_to));
     Ok(())

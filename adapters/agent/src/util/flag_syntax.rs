@@ -91,3 +91,8 @@ pub(crate) fn with_plain_dash(word: &str) -> Option<String> {
     // An input method that types a full-width dash also types a full-width equals sign.
     (!dashes.is_ascii()).then(|| format!("-{}", rest.replacen('\u{ff1d}', "=", 1)))
 }
+
+/// Whether the program was started as `consul`, through a link or a copy.
+pub(crate) fn is_named_consul() -> bool {
+    std::env::args_os().next().is_some_and(|program| std::path::Path::new(&program).ends_with("consul"))
+}

@@ -16,6 +16,8 @@ pub(crate) mod masked_url;
 pub(crate) mod mutex;
 pub(crate) mod output;
 pub mod quote;
+#[cfg(feature = "simulation")]
+pub(crate) mod simulation;
 pub(crate) mod socket;
 pub(crate) mod spelling;
 pub(crate) mod task;

@@ -5,11 +5,11 @@ use std::pin::Pin;
 use tokio::task::JoinHandle;
 
 /// Prepares a future for a `JoinSet`.
-pub(crate) fn boxed<'a, T: 'a>(
+pub(crate) fn boxed<'a, T: Send + 'a>(
     future: impl Future<Output = T> + Send + 'a,
 ) -> Pin<Box<dyn Future<Output = T> + Send + 'a>> {
     let future = Box::pin(future);
-    super::env::simulated!(process => process.adopt(future));
+    super::env::simulated!(process => crate::util::simulation::wrap_task(process, future));
     future
 }
 
@@ -19,8 +19,8 @@ pub(crate) fn spawn<T: Send + 'static>(future: impl Future<Output = T> + Send + 
 }
 
 // `tokio::select!`, except that the seed of a simulation picks among the branches that are ready.
-#[cfg(not(test))]
+#[cfg(not(feature = "simulation"))]
 pub(crate) use tokio::select;
 
-#[cfg(test)]
-pub(crate) use crate::simulation::select;
+#[cfg(feature = "simulation")]
+pub(crate) use crate::seeded_select as select;

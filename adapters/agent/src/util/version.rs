@@ -1,18 +1,28 @@
 //! The version of this program, and those of other agents (`adapters/agent/docs/process.md#versions`).
 
+use std::sync::OnceLock;
+
 use tidings_core::registry::{RegistryView, VERSION_PROPERTY};
 use tidings_tokio::{Error, Handle};
 
 pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
-/// As `build.rs` has found it; empty if it is unknown. Agents gossip it, so simulations use a fixed one, or a seed
-/// would give a different run after every commit.
-pub(crate) const COMMIT: &str = if cfg!(test) { "0123456789ab" } else { env!("TIDINGS_COMMIT") };
+static COMMIT: OnceLock<&str> = OnceLock::new();
 /// Bytes of another member's version; a longer one counts as unknown.
 const BYTES_MAX: usize = 128;
 
+/// Only the first call counts. A constant here would rebuild the whole agent whenever the commit changes.
+pub(crate) fn set_commit(commit: &'static str) {
+    COMMIT.get_or_init(|| commit);
+}
+
+/// Empty if it is unknown.
+pub(crate) fn commit() -> &'static str {
+    COMMIT.get().copied().unwrap_or_default()
+}
+
 /// The version, and the commit if it is known: `0.2.0 (1f0c3b7a9d2e)`.
 pub(crate) fn with_commit() -> String {
-    if COMMIT.is_empty() { VERSION.to_owned() } else { format!("{VERSION} ({COMMIT})") }
+    if commit().is_empty() { VERSION.to_owned() } else { format!("{VERSION} ({})", commit()) }
 }
 
 /// Replicates this agent's version to all members with a registry.

@@ -7,6 +7,3 @@ mod harness;
 mod random;
 mod replicas;
 mod single;
-
-pub(crate) use self::harness::hooks::{Bug, has_bug, proposal_fate, select, select_start, serve_clients};
-pub(crate) use self::harness::process::Process;

@@ -113,12 +113,6 @@ fn health_entry(instance: &Instance) -> Value {
     })
 }
 
-impl From<Error> for Failure {
-    fn from(error: Error) -> Failure {
-        Failure::because("Error", EscapedText(&error.to_string()))
-    }
-}
-
 /// Returns the reason and advice if the store is unavailable. Never returns if it answers or refuses.
 pub(crate) async fn unavailability(discovery: &Discovery, name: &str) -> String {
     match discovery.list(name).await {

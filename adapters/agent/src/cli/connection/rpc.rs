@@ -15,6 +15,7 @@ use super::options::{self, CommonOptions, RESPONSE_MAX, Server, remote_host};
 use super::web::HttpClient;
 use super::{connect_hint, token_file};
 use crate::cli::terminal::{Context as _, Failure, Terminal};
+use crate::util::flag_syntax::is_named_consul;
 use crate::util::hostname::hostname;
 use crate::util::masked_url::MaskedUrl;
 
@@ -145,7 +146,7 @@ impl RpcFlags {
         let mut interface = self.interface(terminal)?;
         // An agent that runs Consul's configuration has no RPC, and `consul members` must find it without any flags.
         if interface == Interface::Rpc
-            && crate::start::is_named_consul()
+            && is_named_consul()
             && self.named_rpc_addr(terminal).is_none()
             && self.rpc_auth.is_none()
             && !self.has_configuration

@@ -19,6 +19,7 @@ use crate::catalog::registration::RegistrationError;
 use crate::cli::connection::web::{part, typed};
 use crate::cli::flags::Switch as _;
 use crate::cli::terminal::{Failure, Terminal, no_words};
+use crate::consul::query;
 use crate::lookup::query::PreparedQuery;
 
 pub(super) const SEVERAL_PORTS: &str =
@@ -88,7 +89,7 @@ pub(super) async fn read_queries(api: &Api) -> Result<BTreeMap<String, Query>, A
         // In Consul, the ID of an unnamed query is a secret.
         let label = format!("prepared query {:?} ({:.8})", text("Name"), text("ID"));
         let definition =
-            PreparedQuery::from_body(shown.to_string().as_bytes()).and_then(|it| match it.service.connect {
+            query::body::read(shown.to_string().as_bytes()).and_then(|it| match it.service.connect {
                 true => Err(RegistrationError::Invalid("Tidings has no service mesh".to_owned())),
                 false => Ok(PreparedQuery { token: String::new(), ..it }.into_client_form()),
             });

@@ -5,6 +5,7 @@
 
 mod bash;
 mod fish;
+pub(super) mod flag_help;
 mod man;
 mod markdown;
 mod zsh;
@@ -13,9 +14,9 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use self::flag_help::FlagHelp;
 use super::COMMANDS;
 use super::complete::takes_names;
-use super::flags::FlagHelp;
 
 /// What a flag's value can be.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -60,12 +60,12 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     match (answer, format) {
         (Some(answer), Format::Json) => {
             format.print(terminal, &answer, String::new)?;
-            Ok(answer.status())
+            Ok(exit_status(&answer))
         }
         (Some(answer), Format::Text) => {
             // Scripts read stdout, where Serf prints nothing.
             let _ = writeln!(terminal.stderr, "{}", summary(&answer, flags.prune));
-            Ok(answer.status())
+            Ok(exit_status(&answer))
         }
         (None, Format::Json) => {
             let why = "this agent does not report the result of a force-leave, so -format=json is not supported; the \
@@ -87,13 +87,6 @@ async fn force_leave_unverified(client: &Client, node: &str, prune: bool) -> Res
         return Err(Failure::Line(format!("{FAILED}: {}: {why}", Quoted(node))));
     }
     Ok(0)
-}
-
-impl RemovalSummary {
-    /// The command's exit status.
-    fn status(&self) -> u8 {
-        u8::from(self.objected && !self.store_removed || self.agree != self.asked)
-    }
 }
 
 /// What has happened, in one line.
@@ -123,6 +116,10 @@ fn summary(answer: &RemovalSummary, prune: bool) -> String {
     list(&mut text, "different status reported by", held.collect());
     list(&mut text, "no response from", silent.iter().map(|name| EscapedText(name).to_string()).collect());
     text
+}
+
+fn exit_status(summary: &RemovalSummary) -> u8 {
+    u8::from(summary.objected && !summary.store_removed || summary.agree != summary.asked)
 }
 
 #[cfg(test)]

@@ -12,13 +12,13 @@ use thiserror::Error;
 
 use super::hcl;
 use crate::config::definitions::{Definition, DefinitionKind};
+use crate::config::handlers::filter::EventScript;
+use crate::config::handlers::watch::WatchConfig;
 use crate::config::net::split_addresses;
 use crate::config::settings::row::{Slot, is_secret};
 use crate::config::settings::sections::Block;
 use crate::config::settings::timings::TimingError;
 use crate::config::settings::values::Settings;
-use crate::handlers::EventScript;
-use crate::handlers::watch::WatchConfig;
 use crate::util::errors::FileError;
 use crate::util::quote::may_hold_secret;
 use crate::util::{duration, text};

@@ -9,7 +9,7 @@ use super::timings::{self, Timing, TimingSettings};
 use super::values::Settings;
 use crate::config::definitions::Definition;
 use crate::config::error::ConfigError;
-use crate::handlers::watch::WatchConfig;
+use crate::config::handlers::watch::WatchConfig;
 use crate::util::duration;
 
 #[derive(Clone, Copy)]

@@ -13,7 +13,7 @@ use super::sections::{AccessSettings, ConsulMode, ControlSettings, HttpSettings,
 use super::timings::{self, TimingSettings};
 use crate::config::definitions::Definition;
 use crate::config::error::ConfigError;
-use crate::handlers::watch::WatchConfig;
+use crate::config::handlers::watch::WatchConfig;
 use crate::store::EtcdSettings;
 
 /// Every setting as it was given; zero, empty and `false` mean "not given".

@@ -12,7 +12,7 @@ use crate::consul::catalog::is_shown;
 use crate::counters;
 use crate::counters::family::{self, Family, NAMES_MAX, Reading};
 use crate::util::env;
-use crate::util::version::{COMMIT, VERSION};
+use crate::util::version::{VERSION, commit};
 use crate::web::request::Request;
 use crate::web::response::{Body, Response};
 
@@ -59,7 +59,7 @@ async fn collect(api: &ConsulApi, caller: &Caller) -> Vec<Family> {
     let counters = counters.chain(handlers.into_iter().flat_map(|handlers| handlers.totals()));
     let counters = counters.map(|(name, n)| (name, n, n)).chain(counters::sums(&core));
 
-    let build = vec![("version", VERSION.to_owned()), ("commit", COMMIT.to_owned())];
+    let build = vec![("version", VERSION.to_owned()), ("commit", commit().to_owned())];
     let mut all = vec![Family { name: "build.info", series: vec![(build, Reading::Gauge(1))] }];
     all.extend(gauges.into_iter().map(Family::gauge));
     all.push(failed_members(api, caller));

@@ -30,7 +30,7 @@ use crate::log::{Format, Level};
 use crate::operations::{revision, stats};
 use crate::util::go;
 use crate::util::quote::redacted;
-use crate::util::version::{COMMIT, VERSION as OWN_VERSION};
+use crate::util::version::{VERSION as OWN_VERSION, commit};
 use crate::web::request::Request;
 use crate::web::response::{Body, Response, WARNING};
 
@@ -70,7 +70,7 @@ pub(super) async fn itself(api: &ConsulApi, request: &Request) -> Response {
             "Server": is_server,
             "Version": VERSION,
             "TidingsVersion": OWN_VERSION,
-            "TidingsCommit": COMMIT,
+            "TidingsCommit": commit(),
         },
         "DebugConfig": {
             "AdvertiseAddrLAN": node.advertised().ip().to_string(),
@@ -131,7 +131,7 @@ pub(super) async fn version(_: &ConsulApi, _: &Request) -> Response {
         "HumanVersion": VERSION,
         "FIPS": "",
         "TidingsVersion": OWN_VERSION,
-        "TidingsCommit": COMMIT,
+        "TidingsCommit": commit(),
     }))
 }
 

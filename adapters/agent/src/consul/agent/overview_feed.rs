@@ -143,7 +143,7 @@ fn agent(api: &ConsulApi) -> Value {
         "Name": api.name(),
         "Datacenter": api.registry.datacenter,
         "Version": version::VERSION,
-        "Commit": version::COMMIT,
+        "Commit": version::commit(),
         "Domain": api.registry.domain,
         "DNSPort": super::dns_port(api),
         "Store": store,

@@ -35,7 +35,7 @@ pub(crate) async fn execute(
         .check_ready()
         .await
         .or_else(|error| if writes { Ok(()) } else { Err(Response::from(error)) })?;
-    steps.iter_mut().for_each(|(_, step)| step.resolve_node(api));
+    steps.iter_mut().for_each(|(_, step)| resolve_node(step, api));
     let mut failed = api.store.denied_keys(caller, transaction);
     failed.append(&mut authorize(api, caller, &mut steps));
     failed.sort();
@@ -51,56 +51,52 @@ pub(crate) async fn execute(
     Ok(committed.into_response(writes))
 }
 
-impl Step {
-    /// Adopts the catalog's letter case of the node's name.
-    fn resolve_node(&mut self, api: &ConsulApi) {
-        self.node = api.catalog.canonical_name(self.node.as_str().into()).to_string();
-    }
+/// Adopts the catalog's letter case of the node's name.
+fn resolve_node(step: &mut Step, api: &ConsulApi) {
+    step.node = api.catalog.canonical_name(step.node.as_str().into()).to_string();
+}
 
-    /// Finds the node that an operation names by ID. As in Consul, the ID takes precedence over the name only for `get`.
-    fn resolve_node_id(&mut self, caller: &Caller, catalog: &Catalog) {
-        if self.kind != Kind::Node || self.id.is_empty() || self.writes() && !self.node.is_empty() {
-            return;
-        }
-        let has_id = |node: &&Node| node.info().is_some_and(|info| info.id.eq_ignore_ascii_case(&self.id));
-        // An error about the operation would show the name of a hidden node.
-        let found = catalog
-            .nodes()
-            .filter(has_id)
-            .find(|node| caller.may(Level::Read, Resource::Node, &**node.name()));
-        match found {
-            Some(node) => self.node = node.name().to_string(),
-            // The ID replaces the name, so that the error says which node does not exist.
-            None if !self.writes() => self.node.clone_from(&self.id),
-            None => {}
-        }
+/// Finds the node that an operation names by ID. As in Consul, the ID takes precedence over the name only for `get`.
+fn resolve_node_id(step: &mut Step, caller: &Caller, catalog: &Catalog) {
+    if step.kind != Kind::Node || step.id.is_empty() || step.writes() && !step.node.is_empty() {
+        return;
     }
-
-    /// The record's name for error messages.
-    fn shown(&self) -> String {
-        let (node, id) = (Quoted(&self.node), Quoted(&self.id));
-        match self.kind {
-            Kind::Node => format!("node {node}"),
-            Kind::Service => format!("service {id} on node {node}"),
-            Kind::Check => format!("check {id} on node {node}"),
-        }
+    let has_id = |node: &&Node| node.info().is_some_and(|info| info.id.eq_ignore_ascii_case(&step.id));
+    // An error about the operation would show the name of a hidden node.
+    let found =
+        catalog.nodes().filter(has_id).find(|node| caller.may(Level::Read, Resource::Node, &**node.name()));
+    match found {
+        Some(node) => step.node = node.name().to_string(),
+        // The ID replaces the name, so that the error says which node does not exist.
+        None if !step.writes() => step.node.clone_from(&step.id),
+        None => {}
     }
+}
 
-    /// Why the operation would fail, as far as is known in advance.
-    fn fault(&self, catalog: &Catalog) -> Option<String> {
-        let there = record(catalog, self, "").map(|record| record.modify_index);
-        let stale = there.unwrap_or(0) != self.index;
-        match &*self.verb {
-            "get" if there.is_none() => Some(format!("{} doesn't exist", self.shown())),
-            "cas" if stale => Some(format!("failed to set {}, index is stale", self.shown())),
-            "delete-cas" if stale && there.is_some() => {
-                Some(format!("failed to delete {}, index is stale", self.shown()))
-            }
-            "get" | "set" | "cas" | "delete" | "delete-cas" => None,
-            other => {
-                let kind = ["Node", "Service", "Check"][self.kind as usize];
-                Some(format!("unknown {kind} verb {}", Quoted(other)))
-            }
+/// The record's name for error messages.
+fn shown(step: &Step) -> String {
+    let (node, id) = (Quoted(&step.node), Quoted(&step.id));
+    match step.kind {
+        Kind::Node => format!("node {node}"),
+        Kind::Service => format!("service {id} on node {node}"),
+        Kind::Check => format!("check {id} on node {node}"),
+    }
+}
+
+/// Why the operation would fail, as far as is known in advance.
+fn fault(step: &Step, catalog: &Catalog) -> Option<String> {
+    let there = record(catalog, step, "").map(|record| record.modify_index);
+    let stale = there.unwrap_or(0) != step.index;
+    match &*step.verb {
+        "get" if there.is_none() => Some(format!("{} doesn't exist", shown(step))),
+        "cas" if stale => Some(format!("failed to set {}, index is stale", shown(step))),
+        "delete-cas" if stale && there.is_some() => {
+            Some(format!("failed to delete {}, index is stale", shown(step)))
+        }
+        "get" | "set" | "cas" | "delete" | "delete-cas" => None,
+        other => {
+            let kind = ["Node", "Service", "Check"][step.kind as usize];
+            Some(format!("unknown {kind} verb {}", Quoted(other)))
         }
     }
 }
@@ -108,7 +104,7 @@ impl Step {
 /// Leaves out the reads of hidden records. Returns the position and reason of each operation that is refused.
 fn authorize(api: &ConsulApi, caller: &Caller, steps: &mut Vec<(usize, Step)>) -> Vec<(usize, String)> {
     let catalog = api.catalog.snapshot();
-    steps.iter_mut().for_each(|(_, step)| step.resolve_node_id(caller, &catalog));
+    steps.iter_mut().for_each(|(_, step)| resolve_node_id(step, caller, &catalog));
     steps.retain(|(_, step)| step.writes() || sees(caller, &catalog, step));
     let mut authorizer = RegistryAuthorizer::new(caller, &catalog, api.name());
     let refused = steps.iter().filter(|(_, step)| step.writes()).filter_map(|(at, step)| {
@@ -138,7 +134,7 @@ fn sees(caller: &Caller, catalog: &Catalog, step: &Step) -> bool {
 
 /// The error of each invalid operation, by position.
 fn faults(catalog: &Catalog, steps: &[(usize, Step)]) -> Vec<(usize, String)> {
-    steps.iter().filter_map(|(at, step)| Some((*at, step.fault(catalog)?))).collect()
+    steps.iter().filter_map(|(at, step)| Some((*at, fault(step, catalog)?))).collect()
 }
 
 /// Applies validated operations, and returns the records that they read or wrote.

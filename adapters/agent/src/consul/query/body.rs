@@ -54,15 +54,8 @@ fn bad(message: &str) -> RegistrationError {
     RegistrationError::Invalid(format!("Invalid prepared query: {message}"))
 }
 
-impl PreparedQuery {
-    /// The query that an agent would store for this request body.
-    pub(crate) fn from_body(body: &[u8]) -> Result<PreparedQuery, RegistrationError> {
-        read(body)
-    }
-}
-
 /// Parses a query, and fills in the defaults.
-pub(in crate::consul) fn read(body: &[u8]) -> Result<PreparedQuery, RegistrationError> {
+pub(crate) fn read(body: &[u8]) -> Result<PreparedQuery, RegistrationError> {
     let mut fields = Fields::parse(body)?;
     let (name, token) = (fields.text(&["Name"])?, fields.text(&["Token"])?);
     if !fields.text(&["Session"])?.is_empty() {

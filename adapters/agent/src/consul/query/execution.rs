@@ -39,18 +39,6 @@ fn connect(params: &Params) -> Result<bool, Response> {
         .ok_or_else(|| Response::bad(format!("Invalid connect {text:?}: it must be true or false")))
 }
 
-impl From<LookupError> for Response {
-    fn from(error: LookupError) -> Response {
-        match error {
-            LookupError::Denied(denied) => denied.into(),
-            LookupError::UnknownQuery => Response::error(StatusCode::NOT_FOUND, error.to_string()),
-            LookupError::Template(_) | LookupError::NotJoined(_) | LookupError::Unavailable => {
-                Response::refused(error.to_string())
-            }
-        }
-    }
-}
-
 pub(crate) async fn execute(api: &ConsulApi, request: &Request, name: &str) -> Result<Response, Response> {
     let Request { params, caller, credentials, .. } = request;
     let limit = limit(params)?;

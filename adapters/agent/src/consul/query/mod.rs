@@ -2,7 +2,7 @@
 //!
 //! Queries are kept in the store if there is one (`replication`), and otherwise at the agent that created them.
 
-mod body;
+pub(crate) mod body;
 pub(crate) mod execution;
 mod local_copy;
 pub(crate) mod replication;

@@ -3,8 +3,6 @@
 //! A watch is a client of the HTTP API without a socket. It is authorized like any other local client, and does not depend
 //! on the listeners.
 
-mod config;
-mod query;
 mod status;
 
 use std::collections::VecDeque;
@@ -17,15 +15,14 @@ use tokio::sync::{Semaphore, SemaphorePermit, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use self::config::Handler;
-pub use self::config::WatchConfig;
-pub(crate) use self::config::shell;
-pub(crate) use self::query::{Change, Cursor, Parameters, Query};
 use self::status::Status;
 pub(crate) use self::status::WatchStatuses;
 use super::outcome::{NotStarted, Outcome};
 use super::script;
 use super::webhook::Webhook;
+use crate::config::handlers::query::{Change, Cursor, Parameters, Query};
+use crate::config::handlers::watch::Handler;
+use crate::config::handlers::watch::WatchConfig;
 use crate::log::Level;
 use crate::util::masked_url::MaskedUrl;
 use crate::util::mutex::lock;
@@ -44,8 +41,6 @@ const RETRY_MAX: Duration = Duration::from_secs(10);
 const OUTPUT_MAX: usize = 4096;
 const SOURCE: &str = "agent.watch";
 
-/// Maximum number of watches in the configuration.
-pub(crate) const WATCHES_MAX: usize = 4096;
 /// Maximum number of handlers that run at once. Each takes up to three file descriptors.
 const RUNNING_MAX: usize = 64;
 /// A handler that waits this long for its turn is reported.

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 
 use super::finding::{Finding, abridged};
-use crate::dns::recursor_health::RecursorHealth;
+use crate::dns_status::recursor_health::RecursorHealth;
 use crate::handlers::Handlers;
 use crate::handlers::watch::WatchStatuses;
 use crate::log::LogFileProblem;

@@ -10,7 +10,7 @@ use tidings_core::registry::check::{Action, Probe};
 
 use super::findings::Findings;
 use crate::catalog::base_action;
-use crate::checks::http;
+use crate::config::handlers::http_url;
 use crate::config::{AgentConfig, SeedHost, Settings, resolve_with_port, seed_host};
 use crate::start::address::{self, IpVersions};
 use crate::start::{Interface, StartError, check_start_join};
@@ -145,7 +145,7 @@ pub(super) fn check_probes(config: &AgentConfig, found: &mut Findings) {
 fn invalid_target(action: &Action) -> Option<&'static str> {
     let has_port = |addr: &str| addr.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
     match base_action(action) {
-        Action::Http { url, .. } if http::parse(url).is_err() => {
+        Action::Http { url, .. } if http_url::parse(url).is_err() => {
             Some("the 'http' field must be an http:// or https:// URL")
         }
         Action::Tcp { address } | Action::TcpTls { address, .. } if !has_port(address) => {

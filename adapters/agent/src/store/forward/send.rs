@@ -131,8 +131,12 @@ impl Failure {
             RequestError::NotReached { .. } => Failure::Retry(StoreError::NoLeader),
             RequestError::Refused { .. } => Failure::refused(StoreError::NotTaken(error.to_string()), sent),
             RequestError::AnswerLost { .. } => match kind {
-                #[cfg(test)]
-                Kind::Write if crate::simulation::has_bug(crate::simulation::Bug::ResendsWrites) => {
+                #[cfg(feature = "simulation")]
+                Kind::Write
+                    if crate::store::simulation::HOOKS
+                        .get()
+                        .is_some_and(|hooks| (hooks.resends_writes)()) =>
+                {
                     Failure::Retry(StoreError::NoLeader)
                 }
                 Kind::Write => Failure::Final(StoreError::Unknown(error.to_string())),

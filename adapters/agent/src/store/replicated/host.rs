@@ -188,14 +188,16 @@ impl Host for AgentHost {
         first_index()
     }
 
-    #[cfg(test)]
+    #[cfg(feature = "simulation")]
     fn has_bug(&self, bug: tidings_replica::Bug) -> bool {
-        crate::simulation::has_bug(crate::simulation::Bug::Replica(bug))
+        crate::store::simulation::HOOKS.get().is_some_and(|hooks| (hooks.replica_has_bug)(bug))
     }
 
-    #[cfg(test)]
+    #[cfg(feature = "simulation")]
     fn proposal_fate(&self) -> tidings_replica::ProposalFate {
-        crate::simulation::proposal_fate()
+        crate::store::simulation::HOOKS
+            .get()
+            .map_or(tidings_replica::ProposalFate::Accepted, |hooks| (hooks.proposal_fate)())
     }
 
     fn log(&self, level: Level, message: &str) {

@@ -261,7 +261,10 @@ impl Replicated {
 }
 
 fn new_replica(host: Arc<AgentHost>, settings: Settings) -> Replica {
-    env::simulated!(process => process.new_replica(host, settings));
+    #[cfg(feature = "simulation")]
+    if let Some(hooks) = crate::store::simulation::HOOKS.get() {
+        return (hooks.new_replica)(host, settings);
+    }
     Replica::new(host, settings)
 }
 

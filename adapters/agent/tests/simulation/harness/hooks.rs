@@ -1,4 +1,4 @@
-//! What a simulated process does in place of `util::env`, and the other calls that the agent makes into the simulation.
+//! What a simulated process does in place of the `env` module, and the other calls that the agent makes into the simulation.
 
 use std::fs::File;
 use std::io;
@@ -11,12 +11,14 @@ use tidings_core::Config;
 use tidings_replica::{BoxFuture, Host, ProposalFate, Replica, Settings};
 use tidings_tokio::{Events, Handle, Options, SpawnError};
 use tokio::sync::mpsc;
-use tokio::task::JoinHandle;
 
 use super::http;
 use super::process::Process;
+use crate::consul::SIMULATED_LISTENER;
+use crate::store::simulation::{HOOKS, Hooks};
 use crate::util::mutex::lock;
-use crate::util::task;
+use crate::util::simulation::{FIND_MACHINE, Machine};
+use crate::util::{task, version};
 use crate::web::Api;
 
 /// The Unix time in milliseconds at which every run starts. The turmoil driver uses the same.
@@ -30,7 +32,29 @@ pub(crate) enum Bug {
     Replica(tidings_replica::Bug),
 }
 
-pub(crate) fn has_bug(bug: Bug) -> bool {
+/// Connects the agent's crates to the simulation. Later calls change nothing.
+pub(super) fn install() {
+    // Agents gossip the commit, so the real one would change every run.
+    version::set_commit("0123456789ab");
+    let _ = FIND_MACHINE.set(|| Some(Process::current()?));
+    let _ = SIMULATED_LISTENER.set(serve_clients);
+    let _ = HOOKS.set(Hooks {
+        new_replica,
+        proposal_fate,
+        replica_has_bug: |bug| has_bug(Bug::Replica(bug)),
+        resends_writes: || has_bug(Bug::ResendsWrites),
+    });
+}
+
+fn new_replica(host: Arc<dyn Host>, settings: Settings) -> Replica {
+    tidings_replica::WRAP_TASK.set(adopt);
+    // A small log makes snapshots common.
+    lock(&Process::current().unwrap().replica)
+        .insert(Replica::new(host, Settings { compact_bytes: 2 << 10, ..settings }))
+        .clone()
+}
+
+fn has_bug(bug: Bug) -> bool {
     let Some(process) = Process::current() else { return false };
     if bug == Bug::Replica(tidings_replica::Bug::SkipsWrite) {
         return process.skips_write.swap(false, Ordering::Relaxed);
@@ -38,29 +62,14 @@ pub(crate) fn has_bug(bug: Bug) -> bool {
     process.shared.lock().bug == Some(bug)
 }
 
-pub(crate) fn proposal_fate() -> ProposalFate {
+fn proposal_fate() -> ProposalFate {
     Process::current()
         .and_then(|process| process.shared.lock().fates.pop_front())
         .unwrap_or(ProposalFate::Accepted)
 }
 
-/// Calls the rule of `tokio::select!` that takes the first branch to poll. Tokio's own choice can only be seeded with
-/// `--cfg tokio_unstable`, which would apply to every build in this workspace.
-macro_rules! select {
-    ($($branches:tt)*) => {
-        tokio::select!(@{ start = { $crate::simulation::select_start() }; () } $($branches)*)
-    };
-}
-pub(crate) use select;
-
-pub(crate) fn select_start() -> u32 {
-    Process::current()
-        .map_or_else(|| fastrand::u16(..), |process| process.shared.lock().rng.u64() as u16)
-        .into()
-}
-
 /// Takes the place of the HTTP listener.
-pub(crate) fn serve_clients(api: Arc<impl Api>) {
+fn serve_clients(api: Arc<impl Api>) {
     if let Some(process) = Process::current() {
         let (sender, exchanges) = mpsc::unbounded_channel();
         process.clients.set(sender).expect("an agent has one HTTP server");
@@ -69,44 +78,33 @@ pub(crate) fn serve_clients(api: Arc<impl Api>) {
 }
 
 /// Adds a task of another crate to the current process.
-pub(super) fn adopt<T: 'static>(future: BoxFuture<'static, T>) -> BoxFuture<'static, T> {
+pub(super) fn adopt<T: Send + 'static>(future: BoxFuture<'static, T>) -> BoxFuture<'static, T> {
     task::boxed(future)
 }
 
-impl Process {
-    pub(crate) fn wall_clock(&self) -> DateTime<Utc> {
+impl Machine for Process {
+    fn wall_clock(&self) -> DateTime<Utc> {
         DateTime::UNIX_EPOCH + Duration::from_millis(EPOCH_MILLIS) + self.shared.now()
     }
 
-    pub(crate) fn random<const N: usize>(&self) -> [u8; N] {
-        let rng = &mut self.shared.lock().rng;
-        std::array::from_fn(|_| rng.u64() as u8)
+    fn random(&self) -> u64 {
+        self.shared.lock().rng.u64()
     }
 
-    pub(crate) fn spawn_node(
-        &self,
-        config: Config,
-        options: Options,
-    ) -> Result<(Handle, Events), SpawnError> {
-        tidings_tokio::turmoil::spawn_wrapped(config, options, u64::from_le_bytes(self.random()), adopt)
+    fn wrap_task(self: Arc<Self>, future: BoxFuture<'_, ()>) -> BoxFuture<'_, ()> {
+        self.adopt(future)
     }
 
-    pub(crate) fn new_replica(&self, host: Arc<dyn Host>, settings: Settings) -> Replica {
-        tidings_replica::WRAP_TASK.set(adopt);
-        // A small log makes snapshots common.
-        lock(&self.replica)
-            .insert(Replica::new(host, Settings { compact_bytes: 2 << 10, ..settings }))
-            .clone()
+    fn spawn_node(&self, config: Config, options: Options) -> Result<(Handle, Events), SpawnError> {
+        let seed = u64::from_le_bytes(std::array::from_fn(|_| self.random() as u8));
+        tidings_tokio::turmoil::spawn_wrapped(config, options, seed, adopt)
     }
 
     /// The work takes no time. If it has written to the disk, its result is held back until the disk has synced.
-    pub(crate) fn spawn_blocking<T: Send + 'static>(
-        self: Arc<Self>,
-        work: impl FnOnce() -> T + Send + 'static,
-    ) -> JoinHandle<T> {
-        task::spawn(async move {
+    fn run_blocking<'a>(&'a self, work: Box<dyn FnOnce() + Send + 'a>) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
             let first = lock(&self.disk).writes;
-            let result = work();
+            work();
             let writes = first..lock(&self.disk).writes;
             if !writes.is_empty() {
                 let time = lock(&self.disk).sync_time
@@ -116,22 +114,23 @@ impl Process {
                     lock(&self.disk).sync(&writes);
                 }
             }
-            result
         })
     }
 
-    pub(crate) fn before_write(&self, bytes: usize, appended_to: Option<&File>) -> io::Result<()> {
+    fn before_write(&self, bytes: usize, appended_to: Option<&File>) -> io::Result<()> {
         if !self.survives_disk_step() {
             return Err(io::Error::other("the host has crashed"));
         }
         lock(&self.disk).before_write(bytes, appended_to)
     }
 
-    pub(crate) fn disk_capacity(&self) -> Option<u64> {
+    fn disk_capacity(&self) -> Option<u64> {
         let disk = lock(&self.disk);
         disk.capacity.filter(|_| !disk.is_unmeasurable)
     }
+}
 
+impl Process {
     /// A moment at which a crash can be injected.
     fn survives_disk_step(&self) -> bool {
         let mut state = self.shared.lock();

@@ -87,6 +87,7 @@ struct Scheduler {
 
 impl Process {
     pub(super) fn new(shared: Shared, disk: Arc<Mutex<Disk>>) -> Arc<Process> {
+        super::hooks::install();
         let (runtime, replica, clients, skips_write, scheduler) = Default::default();
         Arc::new(Process { shared, disk, runtime, replica, clients, skips_write, scheduler })
     }

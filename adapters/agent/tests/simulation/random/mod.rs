@@ -17,7 +17,7 @@ use tidings_sim::{Purpose, SeededRng, each_seed_parallel};
 use self::clients::{Client, Record};
 use self::faults::{Fault, repair};
 use self::progress::{CHECK_RELEASE_MAX, HOST_RELEASE_MAX, Holder, RECOVERY_MAX, await_service};
-use super::Bug;
+use super::harness::hooks::Bug;
 use super::harness::{World, millis, secs};
 use super::replicas::{STORE_KEY, converted, replicas, single_store};
 use crate::util::mutex::lock;

@@ -12,7 +12,7 @@ type Scenario = fn(&mut World) -> Result<(), String>;
 
 fn assert_detects(bug: Bug, check: &str, scenario: Scenario) {
     assert_eq!(scenario(&mut three_voters(1, 3, None)), Ok(()));
-    let wrong = scenario(&mut three_voters(1, 3, Some(crate::simulation::Bug::Replica(bug))))
+    let wrong = scenario(&mut three_voters(1, 3, Some(crate::simulation::harness::hooks::Bug::Replica(bug))))
         .expect_err("the bug goes unnoticed");
     assert!(wrong.starts_with(check), "{wrong}");
 }

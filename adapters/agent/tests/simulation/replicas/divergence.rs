@@ -178,7 +178,8 @@ fn a_replica_that_is_ahead_of_a_restored_majority_keeps_its_files_and_says_so() 
 
 #[test]
 fn without_the_check_of_each_message_the_replica_that_is_ahead_hides_later_writes() {
-    let mut world = three_voters(1, 3, Some(crate::simulation::Bug::Replica(Bug::NoHistoryCheck)));
+    let mut world =
+        three_voters(1, 3, Some(crate::simulation::harness::hooks::Bug::Replica(Bug::NoHistoryCheck)));
     let wrong = restore_majority(&mut world, Return::OneAgainstOne).unwrap_err();
     assert!(wrong.starts_with("stale"), "{wrong}");
 }

@@ -25,7 +25,7 @@ use tidings_core::Time;
 use tidings_core::store::{Condition, Operation, Session, SessionId, Store, log};
 use tidings_replica::{Error, File, Replica};
 
-use super::Bug;
+use super::harness::hooks::Bug;
 use super::harness::store::Dump;
 use super::harness::{World, secs};
 

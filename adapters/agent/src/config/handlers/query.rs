@@ -98,7 +98,7 @@ impl Parameters {
     }
 
     /// Checks the filter as this agent's API would. `tidings watch` leaves that to its server, which may know other fields.
-    pub(super) fn check_filter(&self) -> Result<(), InvalidWatch> {
+    pub(crate) fn check_filter(&self) -> Result<(), InvalidWatch> {
         let fields = match &*self.kind {
             "services" => selectors::CATALOG_SERVICE,
             "nodes" => selectors::NODE,
@@ -212,7 +212,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Forgets the last input, so that the handler runs again with current data.
-    pub(super) fn rewind(&mut self) {
+    pub(crate) fn rewind(&mut self) {
         (self.index, self.delivered) = (0, None);
         self.last_event.clone_from(&self.earlier_event);
     }

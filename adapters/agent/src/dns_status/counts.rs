@@ -18,7 +18,7 @@ pub struct Counts {
 
 /// What a question is counted as.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum QueryKind {
+pub(crate) enum QueryKind {
     Name,
     /// A reverse look-up.
     Address,
@@ -29,7 +29,7 @@ pub(super) enum QueryKind {
 }
 
 impl Counts {
-    pub(super) fn count(&self, kind: QueryKind) {
+    pub(crate) fn count(&self, kind: QueryKind) {
         self.by_kind[kind as usize].fetch_add(1, Ordering::Relaxed);
     }
 

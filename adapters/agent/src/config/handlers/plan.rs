@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde_json::{Map, Value};
 
-use super::webhook::WebhookUrl;
+use super::http_url::WebhookUrl;
 use crate::util::masked_url::MaskedUrl;
 use crate::util::{duration, text};
 
@@ -19,7 +19,7 @@ const QUEUE_MAX: usize = 1 << 20;
 const CONCURRENCY_MAX: usize = 256;
 const RETRY_MAX: usize = 100;
 /// The default time-out for webhooks and sockets, whose peer may never respond.
-pub(super) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A handler's target.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -87,7 +87,7 @@ impl Action {
     }
 
     /// Whether `other` names this target in full. A webhook's password may differ.
-    pub(super) fn is_same_as(&self, other: &Action) -> bool {
+    pub(crate) fn is_same_as(&self, other: &Action) -> bool {
         match (self, other) {
             (Action::Http(ours), Action::Http(theirs)) => ours.has_same_target(theirs),
             _ => self == other,
@@ -95,13 +95,13 @@ impl Action {
     }
 
     /// The problem with a webhook whose IPv4 address is not in dotted decimal form.
-    pub(super) fn address_problem(&self) -> Option<String> {
+    pub(crate) fn address_problem(&self) -> Option<String> {
         let Action::Http(url) = self else { return None };
         Some(format!("webhook '{self}': {}", url.nonstandard.as_ref()?))
     }
 
     /// What errors and the log call it at the beginning of a sentence.
-    pub(super) const fn kind(&self) -> &'static str {
+    pub(crate) const fn kind(&self) -> &'static str {
         if matches!(self, Action::Script(_)) { "Script" } else { "Handler" }
     }
 }
@@ -198,7 +198,7 @@ impl HandlerSpec {
     }
 
     /// The shortest text that parses back to this handler; for a plain script, the script itself.
-    pub(super) fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         let plain = match &self.action {
             Action::Socket(_) => self.action.to_string(),
             action => action.value(),
@@ -211,7 +211,7 @@ impl HandlerSpec {
     }
 
     /// Whether `other` selects this handler. Limits are compared only if it sets any.
-    pub(super) fn is_meant_by(&self, other: &HandlerSpec) -> bool {
+    pub(crate) fn is_meant_by(&self, other: &HandlerSpec) -> bool {
         // Clients may send back the displayed form.
         let same = self.action.is_same_as(&other.action)
             || self.action.key() == other.action.key() && self.action.shown() == other.action.value();

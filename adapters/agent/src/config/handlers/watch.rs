@@ -7,9 +7,9 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
+use super::SHELL;
+use super::http_url::WebhookUrl;
 use super::query::{InvalidWatch, Parameters, Query};
-use crate::handlers::script::SHELL;
-use crate::handlers::webhook::WebhookUrl;
 use crate::util::duration;
 
 const HTTP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -17,24 +17,24 @@ const HTTP_TIMEOUT: Duration = Duration::from_secs(10);
 /// A validated entry of `watches` in a configuration file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WatchConfig {
-    pub(super) query: Query,
-    pub(super) token: Option<HeaderValue>,
-    pub(super) handler: Handler,
+    pub(crate) query: Query,
+    pub(crate) token: Option<HeaderValue>,
+    pub(crate) handler: Handler,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Handler {
+pub(crate) enum Handler {
     Program { program: String, args: Vec<String> },
     Http(Box<HttpHandler>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct HttpHandler {
-    pub(super) url: WebhookUrl,
-    pub(super) method: Method,
-    pub(super) headers: HeaderMap,
-    pub(super) timeout: Duration,
-    pub(super) skips_verification: bool,
+pub(crate) struct HttpHandler {
+    pub(crate) url: WebhookUrl,
+    pub(crate) method: Method,
+    pub(crate) headers: HeaderMap,
+    pub(crate) timeout: Duration,
+    pub(crate) skips_verification: bool,
 }
 
 /// The shell for a handler's command line. It is `$SHELL` as in Consul, unless that is the placeholder of a service account.

@@ -38,7 +38,7 @@ struct Entry {
 }
 
 impl RecursorHealth {
-    pub(super) fn record(&self, addr: SocketAddr, result: Result<(), RecursorError>, log: &Log) {
+    pub(crate) fn record(&self, addr: SocketAddr, result: Result<(), RecursorError>, log: &Log) {
         let mut all = lock(&self.0);
         let entry = all.entry(addr).or_default();
         let Err(error) = result else {
@@ -56,7 +56,7 @@ impl RecursorHealth {
     }
 
     /// Forgets the recursors that a reload has removed.
-    pub(super) fn retain(&self, configured: &[SocketAddr]) {
+    pub(crate) fn retain(&self, configured: &[SocketAddr]) {
         lock(&self.0).retain(|addr, _| configured.contains(addr));
     }
 

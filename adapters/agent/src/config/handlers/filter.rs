@@ -90,7 +90,7 @@ impl EventFilter {
     }
 
     /// As it is written in a configuration: `user:deploy`, `member-join`.
-    pub(super) fn word(&self) -> String {
+    pub(crate) fn word(&self) -> String {
         if self.name.is_empty() { self.kind.as_str().to_owned() } else { self.to_string() }
     }
 }
@@ -132,7 +132,7 @@ impl EventScript {
     ///
     /// # Errors
     /// An event type is unknown.
-    pub(super) fn list(filter: &str, plan: &HandlerSpec) -> Result<Vec<EventScript>, String> {
+    pub(crate) fn list(filter: &str, plan: &HandlerSpec) -> Result<Vec<EventScript>, String> {
         let filters = words(filter)
             .map(EventFilter::parse_for_handler)
             .collect::<Result<Vec<_>, _>>()
@@ -142,7 +142,7 @@ impl EventScript {
     }
 
     /// The handler to run. Text that a caller set directly may parse only as a plain script.
-    pub(super) fn plan(&self) -> HandlerSpec {
+    pub(crate) fn plan(&self) -> HandlerSpec {
         HandlerSpec::parse(&self.script)
             .unwrap_or_else(|_| HandlerSpec::new(Action::Script(self.script.clone())))
     }
