@@ -51,27 +51,13 @@ const CORE: Rules = Rules {
 const DATA: &str = "the types of the node's interface carry plain data of all layers";
 const FAULTS: &str = "fault injection, compiled only with the feature `testing`";
 
-const AGENT: Rules = Rules {
-    layers: &[
-        "cli fuzz released",
-        "start",
-        "daemon",
-        "consul rpc joining",
-        "peers",
-        "blued checks dns operations ui",
-        "lookup",
-        "federation",
-        "dns_status event_hub handlers persist control",
-        "config",
-        "store",
-        "web filter",
-        "access",
-        "catalog",
-        "counters log tls util",
-        "os",
-    ],
-    exceptions: &[("handlers/", "checks::http", "webhooks use the HTTP client of health checks")],
-};
+/// The agent's crates that have several layers. The compiler enforces the layers between crates.
+const AGENT: [(&str, &[&str]); 4] = [
+    ("daemon", &["start", "agent", "joining"]),
+    ("api", &["consul rpc", "member_requests", "blued control_api ui"]),
+    ("member", &["lookup", "federation", "event_hub", "handlers", "checks", "control dns_status persist"]),
+    ("runtime", &["counters env log simulation task threads util version", "os"]),
+];
 
 const SIM: Rules = Rules {
     layers: &[
@@ -216,9 +202,24 @@ fn violations(rules: &Rules, sources: &Sources) -> Vec<String> {
     found
 }
 
-fn assert_layered(src: &str, rules: &Rules) {
+/// `folder` is relative to the repository.
+fn sources_in(folder: &str) -> Sources {
     let mut sources = Sources::new();
-    read_sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(src), "", &mut sources);
+    read_sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(folder), "", &mut sources);
+    sources
+}
+
+/// The source folders of all of the agent's crates.
+fn agent_folders() -> Vec<String> {
+    let roots = sources_in("adapters/agent").into_keys();
+    let folders: Vec<_> =
+        roots.filter_map(|file| Some(format!("adapters/agent/{}", file.strip_suffix("/lib.rs")?))).collect();
+    assert!(folders.len() > AGENT.len());
+    folders
+}
+
+fn assert_layered(src: &str, rules: &Rules) {
+    let sources = sources_in(src);
     let found = violations(rules, &sources);
     assert!(found.is_empty(), "{src} breaks the rules in {}:\n{}", file!(), found.join("\n"));
 }
@@ -230,7 +231,9 @@ fn the_core_imports_only_downwards() {
 
 #[test]
 fn the_agent_imports_only_downwards() {
-    assert_layered("adapters/agent/src", &AGENT);
+    for (name, layers) in AGENT {
+        assert_layered(&format!("adapters/agent/crates/{name}/src"), &Rules { layers, exceptions: &[] });
+    }
 }
 
 #[test]
@@ -245,13 +248,7 @@ fn the_replica_imports_only_downwards() {
 
 /// Asserts that no product code in this folder of the agent contains any of these texts.
 fn assert_never_mentions(folder: &str, texts: &[&str]) {
-    let mut sources = Sources::new();
-    read_sources(
-        &Path::new(env!("CARGO_MANIFEST_DIR")).join("../../adapters/agent/src").join(folder),
-        "",
-        &mut sources,
-    );
-    for (file, text) in sources {
+    for (file, text) in sources_in(&format!("adapters/agent/{folder}")) {
         let code =
             product_code(&text).split_whitespace().collect::<String>().replace("tokio::select!{biased;", "");
         texts.iter().for_each(|text| assert!(!code.contains(text), "{folder}/{file} uses {text}"));
@@ -261,7 +258,7 @@ fn assert_never_mentions(folder: &str, texts: &[&str]) {
 #[test]
 fn the_http_api_never_asks_who_leads_the_store() {
     assert_never_mentions(
-        "consul",
+        "crates/api/src/consul",
         &["tracker::", "replicated::", "NotLeader", ".store().state", ".location()", ".replica()"],
     );
 }
@@ -279,7 +276,7 @@ fn the_store_gets_time_randomness_and_threads_from_its_environment() {
         "tokio::spawn",
         "tokio::select!",
     ];
-    assert_never_mentions("store", &texts);
+    assert_never_mentions("crates/store/src", &texts);
 }
 
 /// The files that each file imports from. A `mod` declaration is not an import, but a path through a submodule is.
@@ -340,29 +337,22 @@ fn no_import_cycle_in_the_agent_has_more_than_four_files() {
         [("a/mod.rs", "use self::b::B;"), ("a/b.rs", "use super::c::C;"), ("a/c.rs", "use crate::a::A;")];
     assert_eq!(largest_cycle(&example.map(|(file, text)| (file.into(), text.into())).into()).len(), 3);
 
-    let mut sources = Sources::new();
-    read_sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../adapters/agent/src"), "", &mut sources);
-    let cycle = largest_cycle(&sources);
-    assert!(cycle.len() <= 4, "these files import each other: {cycle:?}");
+    for folder in agent_folders() {
+        // As a module, the crate's root can be part of a cycle too.
+        let nest = |(file, text): (String, String)| {
+            (format!("src/{file}").replace("/lib.rs", "/mod.rs"), text.replace("crate::", "crate::src::"))
+        };
+        let sources = sources_in(&folder).into_iter().map(nest).collect();
+        let cycle = largest_cycle(&sources);
+        assert!(cycle.len() <= 4, "these files of {folder} import each other: {cycle:?}");
+    }
 }
 
 #[test]
 fn no_folder_has_more_than_25_source_files() {
-    for package in [
-        "core",
-        "sim",
-        "adapters/agent",
-        "adapters/client",
-        "adapters/net",
-        "adapters/replica",
-        "adapters/tokio",
-    ] {
-        let mut sources = Sources::new();
-        read_sources(
-            &Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(package).join("src"),
-            "",
-            &mut sources,
-        );
+    let others = ["core", "sim", "adapters/client", "adapters/net", "adapters/replica", "adapters/tokio"];
+    for package in agent_folders().into_iter().chain(others.map(|package| format!("{package}/src"))) {
+        let sources = sources_in(&package);
         let mut folders = BTreeMap::<&str, usize>::new();
         for file in sources.keys() {
             *folders.entry(file.rsplit_once('/').map_or("", |(folder, _)| folder)).or_default() += 1;
@@ -374,36 +364,15 @@ fn no_folder_has_more_than_25_source_files() {
 
 #[test]
 fn only_one_module_of_the_agent_depends_on_the_operating_system() {
-    let mut sources = Sources::new();
-    read_sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../adapters/agent/src"), "", &mut sources);
+    let mut sources = sources_in("adapters/agent");
     let is_specific = |code: String| {
         ["target_os", "target_vendor", "\"/proc", "\"/sys"].iter().any(|text| code.contains(text))
     };
     sources.retain(|_, text| is_specific(product_code(text)));
     assert_eq!(
-        Vec::from_iter(sources.keys()),
-        ["os/datagrams.rs", "os/linux.rs", "os/mod.rs", "os/posix.rs"]
+        Vec::from_iter(sources.into_keys()),
+        ["datagrams", "linux", "mod", "posix"].map(|file| format!("crates/runtime/src/os/{file}.rs"))
     );
-}
-
-/// The layers allow it, since `web` is below `lookup`. But DNS must get its results as types, not as HTTP responses.
-#[test]
-fn dns_imports_nothing_from_the_http_layer() {
-    let mut sources = Sources::new();
-    read_sources(
-        &Path::new(env!("CARGO_MANIFEST_DIR")).join("../../adapters/agent/src/dns"),
-        "",
-        &mut sources,
-    );
-    assert!(sources.len() > 10);
-    for (file, text) in sources {
-        for path in paths_after(&["crate::", "use "], &text) {
-            assert!(
-                !["consul", "web", "http", "hyper"].contains(&module_of(&path)),
-                "dns/{file} imports {path}"
-            );
-        }
-    }
 }
 
 #[test]

@@ -43,7 +43,10 @@ fn every_link_and_citation_leads_somewhere() {
 #[test]
 fn copies_are_equal_to_their_originals() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let adapters = fs::read_dir(root.join("adapters")).unwrap().map(|entry| entry.unwrap().path());
+    let adapters = ["adapters", "adapters/agent/crates"]
+        .into_iter()
+        .flat_map(|folder| fs::read_dir(root.join(folder)).unwrap())
+        .map(|entry| entry.unwrap().path());
     let packages = adapters.filter(|path| path.is_dir()).chain([root.join("core"), root.join("sim")]);
     let licenses = packages.map(|package| ("LICENSE-MIT", package.join("LICENSE-MIT")));
     let examples = ["adapters/tokio/docs/hits.rs", "sim/docs/hits.rs"]

@@ -3,13 +3,15 @@
 //!
 //! Not a stable API: only for this project's `fuzz/` and tests.
 
-pub use crate::config::fuzz::access_rules;
-pub use crate::consul::fuzz::query as http_query;
-pub use crate::dns::fuzz::question as dns;
-pub use crate::store::backup::archive::fuzz as backup;
-pub use crate::store::forward::frames::fuzz as store_channel;
-use crate::util::masked_url::MaskedUrl;
-use crate::{blued, config, consul, joining};
+pub use tidings_agent_api::consul::fuzz::query as http_query;
+use tidings_agent_api::{blued, consul};
+use tidings_agent_config as config;
+pub use tidings_agent_config::fuzz::access_rules;
+use tidings_agent_daemon::joining;
+pub use tidings_agent_dns::fuzz::question as dns;
+use tidings_agent_runtime::util::masked_url::MaskedUrl;
+pub use tidings_agent_store::backup::archive::fuzz as backup;
+pub use tidings_agent_store::forward::frames::fuzz as store_channel;
 
 /// Fuzzes a configuration file. The same bytes also serve as the output of a seed command.
 pub fn configuration(bytes: &[u8]) {

@@ -4,22 +4,22 @@
 #[deprecated(note = "use the `start` and `control` modules instead")]
 #[doc(hidden)]
 pub mod agent {
-    pub use crate::control::Control;
-    pub use crate::start::{Agent, run};
+    pub use tidings_agent_daemon::start::{Agent, run};
+    pub use tidings_agent_member::control::Control;
 }
 
 /// The former path of the RPC server.
 #[deprecated(note = "renamed to `rpc`")]
 #[doc(hidden)]
 pub mod server {
-    pub use crate::rpc::{Hub, Server, Setup};
+    pub use tidings_agent_api::rpc::{Hub, Server, Setup};
 
     /// Opens a port.
     ///
     /// # Errors
     /// The port cannot be bound.
     pub fn bind(address: &str) -> Result<std::net::TcpListener, String> {
-        crate::util::listen::tcp(address).map_err(|error| error.to_string())
+        tidings_agent_runtime::util::listen::tcp(address).map_err(|error| error.to_string())
     }
 }
 
@@ -31,16 +31,15 @@ pub mod http {
     use std::path::PathBuf;
     use std::sync::Arc;
 
+    pub use tidings_agent_api::consul::{ReloadRequest, Server};
+    pub use tidings_agent_catalog::{Allowed, Directory, Watch};
+    use tidings_agent_config::{HttpConfig, RegistryConfig};
+    use tidings_agent_dns::Counts;
+    use tidings_agent_member::control::Control;
+    use tidings_agent_store as store;
+    use tidings_agent_web::tls::Certificates;
+    pub use tidings_agent_web::{Limits, Rules};
     use tokio::sync::mpsc;
-
-    pub use crate::catalog::{Allowed, Directory, Watch};
-    use crate::config::{HttpConfig, RegistryConfig};
-    pub use crate::consul::{ReloadRequest, Server};
-    use crate::control::Control;
-    use crate::dns::Counts;
-    use crate::store;
-    use crate::tls::Certificates;
-    pub use crate::web::{Limits, Rules};
 
     /// The HTTP server's settings, as separate fields.
     pub struct Setup {
@@ -74,14 +73,14 @@ pub mod http {
         pub reload: mpsc::Sender<ReloadRequest>,
     }
 
-    impl From<Setup> for crate::consul::Setup {
+    impl From<Setup> for tidings_agent_api::consul::Setup {
         fn from(setup: Setup) -> Self {
             let Setup { datacenter, limits, allowed, pretty, ui, token, rules, .. } = setup;
             // The socket is open already, and certificates are loaded.
             let (addr, tls) = (SocketAddr::from(([0, 0, 0, 0], 0)), None);
             // In that version every admitted client had write access.
             let rules = rules.with_access(true, None);
-            crate::consul::Setup {
+            tidings_agent_api::consul::Setup {
                 config: HttpConfig { addr, token, tls, pretty, ui, rules },
                 registry: RegistryConfig { datacenter, limits, allowed, ..RegistryConfig::default() },
                 directory: setup.directory,

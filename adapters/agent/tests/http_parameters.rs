@@ -138,7 +138,7 @@ impl Entry<'_> {
 
 #[test]
 fn the_table_has_every_route_and_says_what_it_does_with_dc() {
-    let source = include_str!("../src/consul/routes.rs");
+    let source = include_str!("../crates/api/src/consul/routes.rs");
     let rows = source.split_once("const ROUTES").unwrap().1.split_once("\n];").unwrap().0;
     let routes: BTreeSet<&str> =
         rows.split("route!(").skip(1).map(|row| row.split('"').nth(1).unwrap()).collect();

@@ -59,7 +59,7 @@ impl Case {
 /// Serf's output with the one line that Tidings adds to the banner.
 fn with_version(recorded: &str) -> String {
     const RUNNING: &str = "==> Serf agent running!\n";
-    let version = match (env!("CARGO_PKG_VERSION"), env!("TIDINGS_COMMIT")) {
+    let version = match (env!("CARGO_PKG_VERSION"), tidings_agent_daemon::agent::COMMIT) {
         (version, "") => version.to_owned(),
         (version, commit) => format!("{version} ({commit})"),
     };

@@ -5,6 +5,7 @@ use std::fs;
 use std::net::SocketAddr;
 
 use serde_json::{Value, json};
+use tidings_agent_daemon::agent::COMMIT;
 use tidings_test_support::wait::poll;
 
 use crate::support::recordings::start;
@@ -12,7 +13,6 @@ use crate::support::web::request;
 use crate::support::{Process, own_addr, start_alpha};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
-const COMMIT: &str = env!("TIDINGS_COMMIT");
 
 /// The commit as `tidings version` prints it.
 pub(crate) fn commit() -> &'static str {

@@ -6,13 +6,13 @@ use std::pin::pin;
 use std::time::Duration;
 
 use clap::Parser;
+use tidings_agent_command::connection::rpc::RpcFlags;
+use tidings_agent_command::connection::web::HttpFlags;
+use tidings_agent_command::flags::{self, Order};
+use tidings_agent_command::terminal::{Failure, Terminal};
 use tidings_client::protocol::MembersFiltered;
 
-use super::connection::rpc::RpcFlags;
-use super::connection::web::HttpFlags;
-use super::flags::{self, Order};
 use super::store::Store;
-use super::terminal::{Failure, Terminal};
 use super::{block_on, find};
 
 /// The hidden command's name.

@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 
-use crate::util::help_text::{self, WIDTH};
+use tidings_agent_runtime::util::help_text::{self, WIDTH};
 
 struct ConsulCommand {
     /// The commands that share this advice. A name of two words is a subcommand.

@@ -3,14 +3,13 @@
 use std::fmt::Write as _;
 
 use clap::Parser;
-
-use super::connection::client::Client;
-use super::connection::rpc::{self, RpcFlags};
-use super::format::Format;
-use super::terminal::{Failure, Terminal};
-pub(super) use crate::operations::examine::finding::Finding;
-use crate::operations::examine::{DoctorReport, Request};
-use crate::util::quote::EscapedText;
+pub(super) use tidings_agent_api::control_api::examine::finding::Finding;
+use tidings_agent_api::control_api::examine::{DoctorReport, Request};
+use tidings_agent_command::connection::client::Client;
+use tidings_agent_command::connection::rpc::{self, RpcFlags};
+use tidings_agent_command::format::Format;
+use tidings_agent_command::terminal::{Failure, Terminal};
+use tidings_agent_runtime::util::quote::EscapedText;
 
 /// Maximum names listed; the rest are counted.
 const NAMES_MAX: usize = 8;

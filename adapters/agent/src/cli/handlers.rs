@@ -2,15 +2,14 @@
 
 use clap::Parser;
 use serde_json::{Map, Value};
-
-use super::connection::rpc::{RpcFlags, operate};
-use super::format::Format;
-use super::terminal::{Failure, Terminal, no_words};
-use crate::config::handlers::plan::read;
-use crate::handlers::Report;
-use crate::operations::handlers::HandlerList;
-use crate::util::masked_url::MaskedUrl;
-use crate::util::quote::{EscapedText, Quoted};
+use tidings_agent_api::control_api::handlers::HandlerList;
+use tidings_agent_command::connection::rpc::{RpcFlags, operate};
+use tidings_agent_command::format::Format;
+use tidings_agent_command::terminal::{Failure, Terminal, no_words};
+use tidings_agent_config::handlers::plan::read;
+use tidings_agent_member::handlers::Report;
+use tidings_agent_runtime::util::masked_url::MaskedUrl;
+use tidings_agent_runtime::util::quote::{EscapedText, Quoted};
 
 #[derive(Debug, Parser)]
 #[command(

@@ -7,10 +7,11 @@ use std::io;
 use std::os::fd::AsFd as _;
 use std::os::unix::fs::FileTypeExt as _;
 
-use super::terminal::Terminal;
+use tidings_agent_command::terminal::Terminal;
+use tidings_agent_runtime::util::quote::Quoted;
+use tidings_agent_runtime::util::spelling::did_you_mean;
+
 use super::{COMMANDS, Command, consul_commands, find, print_stderr};
-use crate::util::quote::Quoted;
-use crate::util::spelling::did_you_mean;
 
 /// Headings of the list of commands, each with the first words of its commands: the most used first. A command that is
 /// not named here is listed under [`OTHERS`].

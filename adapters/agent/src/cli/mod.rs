@@ -4,15 +4,10 @@
 
 mod catalog;
 mod complete;
-mod connection;
 mod consul_commands;
 mod doctor;
-pub(crate) mod flags;
-mod format;
 mod handlers;
 mod help;
-mod interrupt;
-mod json;
 mod kv;
 mod locks;
 mod migrate;
@@ -20,11 +15,8 @@ mod migrate;
 mod packaging;
 mod reload;
 mod serf;
-mod signals;
 mod store;
-mod table;
 mod tag;
-pub(crate) mod terminal;
 mod token;
 mod top;
 mod translation;
@@ -35,21 +27,22 @@ use std::io::{self, Write};
 use std::pin::{Pin, pin};
 
 use clap::Parser;
+use tidings_agent_command::flags;
+use tidings_agent_command::flags::{FlagError, FlagStyle, Order};
+use tidings_agent_command::terminal::{Failure, Terminal, without_control_characters};
+use tidings_agent_runtime::util::flag_syntax::is_named_consul;
+use tidings_agent_runtime::util::flag_syntax::with_plain_dash;
 use tidings_client::protocol::error_text;
 
 use self::catalog::{
     blued, check, datacenters, deregister, health, maint, nodes, register, service, services, sync, watch,
 };
-use self::flags::{FlagError, FlagStyle, Order};
 use self::help::Stream;
 use self::locks::{elect, guard, lock};
 use self::serf::{
     event, force_leave, info, join, keygen, keys, leave, members, monitor, query, reachability, rtt, tags,
 };
 use self::store::{backup, recover, session, status};
-use self::terminal::{Failure, Terminal, without_control_characters};
-use crate::util::flag_syntax::is_named_consul;
-use crate::util::flag_syntax::with_plain_dash;
 
 /// A command as the dispatcher sees it.
 struct Command {
@@ -93,11 +86,11 @@ const COMMANDS: &[Command] = &[
     Command {
         name: "agent",
         synopsis: "Runs a Tidings agent",
-        usage: crate::config::Flags::usage,
+        usage: tidings_agent_config::Flags::usage,
         flag_style: |_| FlagStyle::Serf,
         #[cfg(test)]
         flags: packaging::flag_help::of_agent,
-        run: |words, _| crate::start::run(words),
+        run: |words, _| tidings_agent_daemon::start::run(words),
     },
     client!(Own, blued::AppsFlags, blued::apps, "apps", "Lists the apps registered with the agent"),
     client!(Own, backup::BackupFlags, backup::backup, "backup", "Saves a backup of the KV store to a file"),
@@ -272,7 +265,7 @@ pub fn run(
 
 /// `serf_help` is the stream for `-h` where Serf has it too: of the program, and of Serf's commands.
 fn dispatch(args: &[OsString], serf_help: Stream, terminal: &mut Terminal<'_>) -> u8 {
-    crate::util::version::set_commit(crate::daemon::COMMIT);
+    tidings_agent_runtime::version::set_commit(tidings_agent_daemon::agent::COMMIT);
     if let Some(outcome) = guard::dispatch(args) {
         return u8::from(outcome.is_err());
     }

@@ -2,11 +2,10 @@
 
 use clap::Parser;
 use serde_json::json;
-
-use super::connection::rpc::{RpcFlags, operate};
-use super::terminal::{Context as _, Failure, Terminal, no_words};
-use crate::config;
-use crate::operations::reload::ReloadStatus;
+use tidings_agent_api::control_api::reload::ReloadStatus;
+use tidings_agent_command::connection::rpc::{RpcFlags, operate};
+use tidings_agent_command::terminal::{Context as _, Failure, Terminal, no_words};
+use tidings_agent_config as config;
 
 #[derive(Debug, Parser)]
 #[command(

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::terminal::{Failure, Terminal};
-use crate::util::text;
+use tidings_agent_command::terminal::{Failure, Terminal};
+use tidings_agent_runtime::util::text;
 
 /// Like [`pairs`], for patterns that must all match.
 pub(crate) fn patterns(texts: &[String]) -> Result<BTreeMap<String, String>, Failure> {

@@ -9,16 +9,17 @@ use chrono::{SecondsFormat, Utc};
 use clap::Parser;
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
-
-use super::connection::web::{HttpClient, HttpFlags, REQUEST_TIMEOUT, Reply, typed};
-use super::flags::Switch as _;
-use super::terminal::{Context as _, Failure, Terminal, no_words};
-use crate::access::rules::quote;
-use crate::access::{HTTP_TOKEN, LIFETIME_MAX, Proof, Resource, SECRET_MAX, WITHOUT_SECRET, check_name};
-use crate::consul::{Permission, TokenInfo};
-use crate::util::errors::FileError;
-use crate::util::quote::{EscapedText, Quoted};
-use crate::util::{duration, uuid};
+use tidings_agent_access::rules::quote;
+use tidings_agent_access::{
+    HTTP_TOKEN, LIFETIME_MAX, Proof, Resource, SECRET_MAX, WITHOUT_SECRET, check_name,
+};
+use tidings_agent_api::consul::{Permission, TokenInfo};
+use tidings_agent_command::connection::web::{HttpClient, HttpFlags, REQUEST_TIMEOUT, Reply, typed};
+use tidings_agent_command::flags::Switch as _;
+use tidings_agent_command::terminal::{Context as _, Failure, Terminal, no_words};
+use tidings_agent_runtime::util::errors::FileError;
+use tidings_agent_runtime::util::quote::{EscapedText, Quoted};
+use tidings_agent_runtime::util::{duration, uuid};
 
 /// Characters of a secret that was not made here. Its hash is fast, so it must not be guessable.
 const SECRET_MIN: usize = 20;
@@ -109,7 +110,7 @@ fn lifetime(text: &str) -> Result<Duration, String> {
 fn read_secret() -> Result<String, String> {
     let mut input = String::new();
     io::stdin().take(4096).read_to_string(&mut input).map_err(|error| error.to_string())?;
-    let secret = crate::util::text::trimmed(&input);
+    let secret = tidings_agent_runtime::util::text::trimmed(&input);
     if let Some(mistake) = wrapping(secret) {
         return Err(mistake.to_owned());
     }

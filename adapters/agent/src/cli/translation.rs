@@ -2,9 +2,9 @@
 
 use std::ffi::OsString;
 
-use super::terminal::Terminal;
-use crate::config::{FlagError, Flags, Invocation};
-use crate::util::help_text;
+use tidings_agent_command::terminal::Terminal;
+use tidings_agent_config::{FlagError, Flags, Invocation};
+use tidings_agent_runtime::util::help_text;
 
 pub(super) fn usage() -> String {
     help_text::introduction(
@@ -51,5 +51,5 @@ pub(super) fn validate(words: &[OsString]) -> u8 {
             None => arguments.extend(["-config-file".into(), word]),
         }
     }
-    crate::start::validate(&arguments)
+    tidings_agent_daemon::start::validate(&arguments)
 }

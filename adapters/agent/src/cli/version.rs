@@ -2,9 +2,9 @@
 
 use std::ffi::OsString;
 
-use super::terminal::Terminal;
-use crate::daemon::COMMIT;
-pub(crate) use crate::util::version::VERSION;
+use tidings_agent_command::terminal::Terminal;
+use tidings_agent_daemon::agent::COMMIT;
+pub(crate) use tidings_agent_runtime::version::VERSION;
 
 pub(crate) fn usage() -> String {
     "Usage: tidings version\n\n  Prints the Tidings version, the supported agent protocol versions, and the\n  \

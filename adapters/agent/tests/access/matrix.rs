@@ -286,7 +286,7 @@ fn check_request(node: &Node, things: &mut Things, request: &str, right: &str, e
 
 #[test]
 fn every_route_needs_its_right() {
-    let source = include_str!("../../src/consul/routes.rs");
+    let source = include_str!("../../crates/api/src/consul/routes.rs");
     let table = source.split_once("const ROUTES").unwrap().1.split_once("\n];").unwrap().0;
     let routes: BTreeSet<&str> =
         table.split("route!(").skip(1).map(|row| row.split('"').nth(1).unwrap()).collect();

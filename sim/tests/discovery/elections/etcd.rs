@@ -1,6 +1,6 @@
 //! An agent whose store is etcd: leases can be revoked at any moment, and the agent's own code decides when their locks pass on.
 
-#[path = "../../../../adapters/agent/src/store/etcd/handover.rs"]
+#[path = "../../../../adapters/agent/crates/store/src/etcd/handover.rs"]
 #[allow(dead_code, reason = "the simulated watch never misses a renewal")]
 mod handover;
 

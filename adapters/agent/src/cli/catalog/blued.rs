@@ -1,13 +1,12 @@
 //! `apps` and `routers`: list the apps of Blued's REST API, and their addresses.
 
 use clap::{Args, Parser};
-
-use crate::cli::connection::client::Client;
-use crate::cli::connection::rpc::RpcFlags;
-use crate::cli::format::Format;
-use crate::cli::table;
-use crate::cli::terminal::{Context as _, Failure, Terminal, no_words};
-use crate::operations::apps::AppJson;
+use tidings_agent_api::control_api::apps::AppJson;
+use tidings_agent_command::connection::client::Client;
+use tidings_agent_command::connection::rpc::RpcFlags;
+use tidings_agent_command::format::Format;
+use tidings_agent_command::table;
+use tidings_agent_command::terminal::{Context as _, Failure, Terminal, no_words};
 
 #[derive(Debug, Args)]
 struct ListFlags {

@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 
 use clap::{Args, Parser};
+use tidings_agent_command::connection::web::{HttpFlags, part};
+use tidings_agent_command::terminal::{Failure, Terminal, require_words};
+use tidings_agent_runtime::util::quote::EscapedText;
 use tidings_client::consul::Check;
-
-use crate::cli::connection::web::{HttpFlags, part};
-use crate::cli::terminal::{Failure, Terminal, require_words};
-use crate::util::quote::EscapedText;
 
 #[derive(Debug, Args)]
 struct Report {

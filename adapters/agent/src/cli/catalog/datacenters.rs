@@ -1,12 +1,11 @@
 //! `datacenters`: lists the datacenters that the agent knows.
 
 use clap::Parser;
-
-use crate::cli::connection::rpc::{self, RpcFlags};
-use crate::cli::format::Format;
-use crate::cli::table;
-use crate::cli::terminal::{Failure, Terminal, no_words};
-use crate::operations::datacenters::{Datacenter, DatacenterList};
+use tidings_agent_api::control_api::datacenters::{Datacenter, DatacenterList};
+use tidings_agent_command::connection::rpc::{self, RpcFlags};
+use tidings_agent_command::format::Format;
+use tidings_agent_command::table;
+use tidings_agent_command::terminal::{Failure, Terminal, no_words};
 
 #[derive(Debug, Parser)]
 #[command(

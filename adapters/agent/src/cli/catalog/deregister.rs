@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use clap::Parser;
+use tidings_agent_command::connection::web::{HttpFlags, part};
+use tidings_agent_command::flags::port;
+use tidings_agent_command::terminal::{Failure, Terminal, require_words};
+use tidings_agent_runtime::util::quote::EscapedText;
 use tidings_client::consul::{Check, Service};
 
-use crate::cli::connection::web::{HttpFlags, part};
-use crate::cli::flags::port;
 use crate::cli::tag;
-use crate::cli::terminal::{Failure, Terminal, require_words};
-use crate::util::quote::EscapedText;
 
 #[derive(Debug, Parser)]
 #[command(

@@ -2,12 +2,11 @@
 
 use clap::Args;
 use serde_json::{Value, json};
+use tidings_agent_command::connection::connect_hint::is_port_closed;
+use tidings_agent_command::connection::web::{DatacenterFlag, HttpClient, HttpFlags};
+use tidings_agent_command::terminal::{Failure, Terminal};
+use tidings_agent_runtime::util::quote::EscapedText;
 use tidings_client::discovery::{Discovery, Error, Health, Instance, Query, View};
-
-use crate::cli::connection::connect_hint::is_port_closed;
-use crate::cli::connection::web::{DatacenterFlag, HttpClient, HttpFlags};
-use crate::cli::terminal::{Failure, Terminal};
-use crate::util::quote::EscapedText;
 
 /// Variables that select a discovery backend.
 const VARIABLES: [&str; 2] = ["TIDINGS_DISCOVERY", "DISCOVERD"];

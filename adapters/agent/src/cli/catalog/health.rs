@@ -2,12 +2,12 @@
 
 use clap::Parser;
 use serde_json::Value;
+use tidings_agent_command::connection::web::{DatacenterFlag, HttpFlags, part, typed};
+use tidings_agent_command::format::Format;
+use tidings_agent_command::terminal::{Failure, Terminal};
 use tidings_client::consul::Check;
 
 use super::service::check_service;
-use crate::cli::connection::web::{DatacenterFlag, HttpFlags, part, typed};
-use crate::cli::format::Format;
-use crate::cli::terminal::{Failure, Terminal};
 
 #[derive(Debug, Parser)]
 #[command(

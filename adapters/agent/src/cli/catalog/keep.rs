@@ -6,15 +6,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
+use tidings_agent_command::signals::{self, Signals};
+use tidings_agent_command::terminal::{Failure, Terminal};
+use tidings_agent_runtime::util::quote::EscapedText;
 use tidings_client::discovery::{Discovery, Error, Registration, RegistrationStatus, ServiceHandle};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::discovery::unavailability;
 use crate::cli::locks::child::{self, Child};
-use crate::cli::signals::{self, Signals};
-use crate::cli::terminal::{Failure, Terminal};
-use crate::util::quote::EscapedText;
 
 /// Time-out for deregistering while the store is unavailable.
 const DEREGISTER_TIMEOUT: Duration = Duration::from_secs(5);

@@ -7,14 +7,13 @@ use std::collections::BTreeMap;
 use clap::Parser;
 use serde::Deserialize;
 use serde_json::Value;
+use tidings_agent_command::connection::web::{HttpClient, HttpFlags, part, typed};
+use tidings_agent_command::flags::Switch as _;
+use tidings_agent_command::format::Format;
+use tidings_agent_command::terminal::{Failure, Terminal, no_words};
+use tidings_agent_runtime::util::quote::{EscapedText, Quoted};
 use tidings_client::consul::Check;
 use tidings_core::registry::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
-
-use crate::cli::connection::web::{HttpClient, HttpFlags, part, typed};
-use crate::cli::flags::Switch as _;
-use crate::cli::format::Format;
-use crate::cli::terminal::{Failure, Terminal, no_words};
-use crate::util::quote::{EscapedText, Quoted};
 
 #[derive(Debug, Parser)]
 #[command(

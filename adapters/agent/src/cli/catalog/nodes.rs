@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 
 use clap::Parser;
+use tidings_agent_command::connection::web::{DatacenterFlag, HttpFlags, typed};
+use tidings_agent_command::format::Format;
+use tidings_agent_command::table;
+use tidings_agent_command::terminal::{Failure, Terminal, no_words};
 use tidings_client::consul::{Check, Node, worst};
-
-use crate::cli::connection::web::{DatacenterFlag, HttpFlags, typed};
-use crate::cli::format::Format;
-use crate::cli::table;
-use crate::cli::terminal::{Failure, Terminal, no_words};
 
 #[derive(Debug, Parser)]
 #[command(

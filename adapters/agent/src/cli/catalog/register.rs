@@ -4,21 +4,21 @@ use std::ffi::OsString;
 
 use clap::Parser;
 use serde_json::{Map, Value, json};
+use tidings_agent_catalog::{Allowed, SCRIPTS_OFF, warning_of, warnings};
+use tidings_agent_command::connection::web::{HttpClient, HttpFlags};
+use tidings_agent_command::flags::{self, FlagStyle, Order, Switch as _, port};
+use tidings_agent_command::terminal::{Context as _, Failure, Terminal};
+use tidings_agent_config::{Defined, Definition, DefinitionKind, parse_as};
+use tidings_agent_runtime::util::listen::NOWHERE;
+use tidings_agent_runtime::util::quote::{EscapedText, Quoted};
+use tidings_agent_runtime::util::{duration, text};
+use tidings_agent_store::announce::RESERVED;
 use tidings_client::discovery::Registration;
 use tidings_core::Config;
 
 use super::discovery::StoreFlag;
 use super::keep;
-use crate::catalog::{Allowed, SCRIPTS_OFF, warning_of, warnings};
-use crate::cli::connection::web::{HttpClient, HttpFlags};
-use crate::cli::flags::{self, FlagStyle, Order, Switch as _, port};
 use crate::cli::tag;
-use crate::cli::terminal::{Context as _, Failure, Terminal};
-use crate::config::{Defined, Definition, DefinitionKind, parse_as};
-use crate::store::announce::RESERVED;
-use crate::util::listen::NOWHERE;
-use crate::util::quote::{EscapedText, Quoted};
-use crate::util::{duration, text};
 
 #[derive(Debug, Parser)]
 #[command(
@@ -245,7 +245,10 @@ async fn find_refusal(defined: &Defined, client: &HttpClient) -> Option<String> 
 /// The definitions in a file. Services come first, because a check may refer to one.
 fn stanzas(file: &str) -> Result<Vec<Definition>, Failure> {
     let bytes = std::fs::read(file).map_err(|error| {
-        Failure::Line(format!("Error reading '{file}': open {file}: {}", crate::util::errors::reason(&error)))
+        Failure::Line(format!(
+            "Error reading '{file}': open {file}: {}",
+            tidings_agent_runtime::util::errors::reason(&error)
+        ))
     })?;
     let failed = |error: &dyn std::fmt::Display| Failure::Line(format!("Error decoding '{file}': {error}"));
     let text = text::decode(&bytes).map_err(|error| failed(&error))?;

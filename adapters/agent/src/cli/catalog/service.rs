@@ -4,19 +4,21 @@ use std::time::Duration;
 
 use clap::Parser;
 use serde_json::Value;
+use tidings_agent_command::connection::web::{
+    DatacenterFlag, HttpClient, HttpFlags, RequestError, part, typed,
+};
+use tidings_agent_command::flags::Switch as _;
+use tidings_agent_command::format::Format;
+use tidings_agent_command::table;
+use tidings_agent_command::terminal::{Failure, Terminal};
+use tidings_agent_runtime::util::duration;
+use tidings_agent_runtime::util::quote::EscapedText;
 use tidings_client::consul::HealthEntry;
 use tidings_client::discovery::Discovery;
 use tidings_core::registry::check::Health;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::discovery::{Backend, all_instances, health_entries};
-use crate::cli::connection::web::{DatacenterFlag, HttpClient, HttpFlags, RequestError, part, typed};
-use crate::cli::flags::Switch as _;
-use crate::cli::format::Format;
-use crate::cli::table;
-use crate::cli::terminal::{Failure, Terminal};
-use crate::util::duration;
-use crate::util::quote::EscapedText;
 
 /// The pause between two requests of `-wait`.
 const PAUSE: Duration = Duration::from_millis(100);

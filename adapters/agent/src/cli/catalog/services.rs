@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Parser;
 use serde_json::Value;
+use tidings_agent_command::connection::web::{DatacenterFlag, HttpFlags, typed};
+use tidings_agent_command::terminal::{Failure, Terminal, no_words};
 use tidings_client::discovery::Discovery;
 
 use super::discovery::{Backend, all_instances};
-use crate::cli::connection::web::{DatacenterFlag, HttpFlags, typed};
-use crate::cli::terminal::{Failure, Terminal, no_words};
 
 #[derive(Debug, Parser)]
 #[command(

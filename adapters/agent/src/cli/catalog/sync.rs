@@ -3,12 +3,11 @@
 use std::net::{IpAddr, SocketAddr};
 
 use clap::Parser;
+use tidings_agent_api::blued::RPC_ADDR;
+use tidings_agent_command::connection::rpc::RpcFlags;
+use tidings_agent_command::terminal::{Context as _, Failure, Terminal, require_words};
 use tidings_client::Error;
 use tidings_client::protocol::{Query, QueryRecord, QueryRecordKind};
-
-use crate::blued::RPC_ADDR;
-use crate::cli::connection::rpc::RpcFlags;
-use crate::cli::terminal::{Context as _, Failure, Terminal, require_words};
 
 #[derive(Debug, Parser)]
 #[command(

@@ -1,13 +1,13 @@
 //! `kv delete`: deletes a key, or all that begin with a prefix.
 
 use clap::Parser;
+use tidings_agent_command::connection::web::{DatacenterFlag, HttpFlags};
+use tidings_agent_command::flags::Switch as _;
+use tidings_agent_command::terminal::{Failure, Terminal};
+use tidings_agent_runtime::util::quote::EscapedText;
 
-use super::super::flags::Switch as _;
 use super::super::store::Store;
-use super::super::terminal::{Failure, Terminal};
 use super::key;
-use crate::cli::connection::web::{DatacenterFlag, HttpFlags};
-use crate::util::quote::EscapedText;
 
 #[derive(Debug, Parser)]
 #[command(

@@ -4,12 +4,12 @@ use std::io::Write as _;
 
 use clap::Parser;
 use serde_json::Value;
+use tidings_agent_command::connection::web::HttpFlags;
+use tidings_agent_command::terminal::{Failure, Terminal};
 use tidings_client::consul::KvEntry;
 
 use super::super::store::Store;
-use super::super::terminal::{Failure, Terminal};
 use super::key;
-use crate::cli::connection::web::HttpFlags;
 
 #[derive(Debug, Parser)]
 #[command(

@@ -2,16 +2,16 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use clap::Parser;
+use tidings_agent_command::connection::web::{DatacenterFlag, HttpFlags};
+use tidings_agent_command::flags::Switch as _;
+use tidings_agent_command::format::Format;
+use tidings_agent_command::table;
+use tidings_agent_command::terminal::{Failure, Terminal};
+use tidings_agent_runtime::util::quote::EscapedText;
 use tidings_client::consul::KvEntry;
 
-use super::super::flags::Switch as _;
-use super::super::format::Format;
 use super::super::store::{Store, decode_value};
-use super::super::table;
-use super::super::terminal::{Failure, Terminal};
 use super::key;
-use crate::cli::connection::web::{DatacenterFlag, HttpFlags};
-use crate::util::quote::EscapedText;
 
 #[derive(Debug, Parser)]
 #[command(

@@ -6,14 +6,14 @@ use std::collections::BTreeMap;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use clap::Parser;
 use serde_json::{Value, json};
+use tidings_agent_command::connection::web::{HttpFlags, RequestError};
+use tidings_agent_command::terminal::{Failure, Terminal};
+use tidings_agent_runtime::util::quote::EscapedText;
+use tidings_agent_runtime::util::text;
+use tidings_agent_store::first_index;
 
 use super::super::store::{Condition, Store, VALUE_MAX, in_path, set};
-use super::super::terminal::{Failure, Terminal};
 use super::{key, put};
-use crate::cli::connection::web::{HttpFlags, RequestError};
-use crate::store::first_index;
-use crate::util::quote::EscapedText;
-use crate::util::text;
 
 /// Maximum operations per transaction.
 const OPERATIONS_MAX: usize = 64;

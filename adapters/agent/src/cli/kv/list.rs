@@ -1,13 +1,13 @@
 //! `kv list`: lists keys as one lists a folder.
 
 use clap::Parser;
+use tidings_agent_command::connection::web::{DatacenterFlag, HttpFlags};
+use tidings_agent_command::flags::Switch as _;
+use tidings_agent_command::terminal::{Failure, Terminal};
 
-use super::super::flags::Switch as _;
 use super::super::store::Store;
-use super::super::terminal::{Failure, Terminal};
 use super::get::show_keys;
 use super::key;
-use crate::cli::connection::web::{DatacenterFlag, HttpFlags};
 
 #[derive(Debug, Parser)]
 #[command(

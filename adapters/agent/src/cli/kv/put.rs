@@ -7,14 +7,14 @@ use std::os::unix::ffi::OsStrExt as _;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use clap::Parser;
+use tidings_agent_command::connection::web::{DatacenterFlag, HttpFlags};
+use tidings_agent_command::flags::Switch as _;
+use tidings_agent_command::terminal::{Failure, Terminal};
+use tidings_agent_runtime::util::errors::reason;
+use tidings_agent_runtime::util::quote::EscapedText;
 
-use super::super::flags::Switch as _;
 use super::super::store::{Condition, Store, VALUE_MAX};
-use super::super::terminal::{Failure, Terminal};
 use super::key;
-use crate::cli::connection::web::{DatacenterFlag, HttpFlags};
-use crate::util::errors::reason;
-use crate::util::quote::EscapedText;
 
 /// Maximum input read for a value. Below it the agent decides, since Consul's limit can be raised.
 const INPUT_MAX: u64 = 32 << 20;

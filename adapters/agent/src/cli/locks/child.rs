@@ -10,17 +10,17 @@ use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
+use tidings_agent_command::signals;
+use tidings_agent_command::terminal::Terminal;
+use tidings_agent_runtime::os;
+use tidings_agent_runtime::util::child_process::with_original_huge_pages;
+use tidings_agent_runtime::util::errors::not_started;
+use tidings_agent_runtime::util::quote::EscapedText;
 use tokio::process::{Child as Process, Command};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::gate::Gate;
 use super::guard::{Guard, not_guarded};
-use crate::cli::signals;
-use crate::cli::terminal::Terminal;
-use crate::os;
-use crate::util::child_process::with_original_huge_pages;
-use crate::util::errors::not_started;
-use crate::util::quote::EscapedText;
 
 /// The shell's exit statuses for a command that is missing, or not executable.
 const NOT_FOUND: u8 = 127;

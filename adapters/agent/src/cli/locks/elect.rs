@@ -5,21 +5,21 @@ use std::time::Duration;
 
 use clap::Parser;
 use serde_json::json;
+use tidings_agent_command::connection::web::HttpFlags;
+use tidings_agent_command::flags::Switch as _;
+use tidings_agent_command::format::Format;
+use tidings_agent_command::interrupt::Interrupt;
+use tidings_agent_command::signals::{self, Signals};
+use tidings_agent_command::terminal::{Failure, Terminal};
+use tidings_agent_runtime::util::duration;
+use tidings_agent_runtime::util::hostname::hostname;
+use tidings_agent_runtime::util::quote::EscapedText;
 use tidings_client::discovery::{Discovery, Election, Leader, Leadership};
 use tokio::time::timeout;
 
 use super::child::{self, Child};
 use super::leading::{self, End};
 use crate::cli::catalog::discovery::{StoreFlag, unavailability};
-use crate::cli::connection::web::HttpFlags;
-use crate::cli::flags::Switch as _;
-use crate::cli::format::Format;
-use crate::cli::interrupt::Interrupt;
-use crate::cli::signals::{self, Signals};
-use crate::cli::terminal::{Failure, Terminal};
-use crate::util::duration;
-use crate::util::hostname::hostname;
-use crate::util::quote::EscapedText;
 
 /// Exit status if leadership is lost with `-once`; the same as for `lock`.
 const LOST: u8 = 4;
@@ -230,11 +230,11 @@ mod tests {
     use std::path::Path;
 
     use tempfile::TempDir;
+    use tidings_agent_command::flags::{Order, parse};
     use tidings_client::discovery::store::memory::Memory;
     use tokio::time::{Instant, sleep};
 
     use super::*;
-    use crate::cli::flags::{Order, parse};
 
     /// Runs `tidings elect` with a script and an in-memory store. Returns the status and stderr.
     async fn elect(store: &Memory, flags: &[&str], script: &str) -> (Result<u8, Failure>, String) {

@@ -17,9 +17,8 @@ use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage,
     SendFlags, recvmsg, sendmsg,
 };
+use tidings_agent_runtime::util::child_process::with_original_huge_pages;
 use tokio::process::Command;
-
-use crate::util::child_process::with_original_huge_pages;
 
 /// The first word of the waiting process's command line.
 pub(crate) const WORD: &str = "gate-of-a-command";

@@ -16,14 +16,14 @@ use nix::sys::signal::{
     SIGHUP, SIGINT, SIGKILL, SIGQUIT, SIGTERM, SIGTSTP, SIGTTIN, SIGTTOU, SIGUSR1, SIGUSR2, kill,
 };
 use nix::unistd::Pid;
+use tidings_agent_runtime::os;
+use tidings_agent_runtime::util::child_process::ProcessGroup;
+use tidings_agent_runtime::util::errors::reason;
 use tokio::process::{Child, Command};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 
 use super::gate;
-use crate::os;
-use crate::util::child_process::ProcessGroup;
-use crate::util::errors::reason;
 
 /// The internal subcommand that starts a guard.
 const WORD: &str = "guard-of-a-command";

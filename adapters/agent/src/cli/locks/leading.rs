@@ -5,13 +5,13 @@ use std::process::ExitStatus;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
+use tidings_agent_command::signals::Signals;
+use tidings_agent_command::terminal::Terminal;
 use tidings_client::discovery::{Election, Leadership};
 use tokio::time::{interval, sleep};
 
 use super::child::Child;
 use crate::cli::catalog::discovery::with_advice;
-use crate::cli::signals::Signals;
-use crate::cli::terminal::Terminal;
 
 /// How often the guard's deadline is extended.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);

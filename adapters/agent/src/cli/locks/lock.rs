@@ -7,19 +7,19 @@ use std::time::Duration;
 
 use clap::Parser;
 use nix::sys::signal::Signal;
+use tidings_agent_command::connection::web::HttpFlags;
+use tidings_agent_command::flags::Switch as _;
+use tidings_agent_command::signals::{self, Signals};
+use tidings_agent_command::terminal::{Failure, Terminal};
+use tidings_agent_runtime::util::duration;
+use tidings_agent_runtime::util::errors::not_started;
+use tidings_agent_runtime::util::quote::EscapedText;
 use tidings_client::discovery::{Election, Error, Leadership};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::child::Child;
 use super::leading::{self, End};
 use crate::cli::catalog::discovery::with_advice;
-use crate::cli::connection::web::HttpFlags;
-use crate::cli::flags::Switch as _;
-use crate::cli::signals::{self, Signals};
-use crate::cli::terminal::{Failure, Terminal};
-use crate::util::duration;
-use crate::util::errors::not_started;
-use crate::util::quote::EscapedText;
 
 /// Exit status where `-child-exit-code` is given and the command failed.
 const COMMAND_FAILED: u8 = 2;

@@ -11,6 +11,18 @@ use chrono::{DateTime, SecondsFormat, Utc};
 use clap::Parser;
 use http::StatusCode;
 use serde::de::IgnoredAny;
+use tidings_agent_access::rules::{self, quote};
+use tidings_agent_access::{
+    ANONYMOUS, GLOBAL_MANAGEMENT, Level, Proof, Resource, Rights, Rule, SECRET_MAX, TokenSpec, Tokens,
+};
+use tidings_agent_command::connection::web::part;
+use tidings_agent_command::flags::Switch as _;
+use tidings_agent_command::format::Format;
+use tidings_agent_command::terminal::{Context as _, Failure, Terminal};
+use tidings_agent_config::POLICY_BYTES_MAX;
+use tidings_agent_runtime::env;
+use tidings_agent_runtime::util::errors::FileError;
+use tidings_agent_runtime::util::files;
 use tidings_client::consul::Node;
 
 use super::agents::{ConsulFlags, Need, identify, require};
@@ -18,17 +30,6 @@ use super::api::{Api, ApiError};
 use super::consul_acl::{Directory, Grants, Inconvertible, Link, Token, unique_name};
 use super::report::{Progress, Report};
 use super::tenancy;
-use crate::access::rules::{self, quote};
-use crate::access::{
-    ANONYMOUS, GLOBAL_MANAGEMENT, Level, Proof, Resource, Rights, Rule, SECRET_MAX, TokenSpec, Tokens,
-};
-use crate::cli::connection::web::part;
-use crate::cli::flags::Switch as _;
-use crate::cli::format::Format;
-use crate::cli::terminal::{Context as _, Failure, Terminal};
-use crate::config::POLICY_BYTES_MAX;
-use crate::util::errors::FileError;
-use crate::util::{env, files};
 
 pub(super) const ANONYMOUS_ID: &str = "00000000-0000-0000-0000-000000000002";
 /// Starts the file, and permits a later run to replace the file.

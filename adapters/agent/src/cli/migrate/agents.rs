@@ -3,14 +3,14 @@
 use clap::{Args, Parser};
 use http::StatusCode;
 use serde::Deserialize;
+use tidings_agent_access::{Level, Resource, Rights, Rule};
+use tidings_agent_command::connection::web::{HttpFlags, REQUEST_TIMEOUT};
+use tidings_agent_command::flags::Switch as _;
+use tidings_agent_command::terminal::{Context as _, Failure, Terminal};
 
 use super::api::{Api, ApiError, System};
 use super::consul_acl::{self, Directory, Inconvertible, Token};
-use crate::access::{Level, Resource, Rights, Rule};
-use crate::cli::connection::web::{HttpFlags, REQUEST_TIMEOUT};
-use crate::cli::flags::Switch as _;
 use crate::cli::store::Store;
-use crate::cli::terminal::{Context as _, Failure, Terminal};
 
 /// Consul sends all keys of a prefix in one response.
 const RESPONSE_MAX: usize = 1 << 30;

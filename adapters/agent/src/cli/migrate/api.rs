@@ -7,11 +7,11 @@ use http::{Method, StatusCode};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer};
 use thiserror::Error;
+use tidings_agent_command::connection::web::{HttpClient, Reply, RequestError};
+use tidings_agent_command::terminal::Failure;
 use tokio::time::{Instant, sleep};
 
-use crate::cli::connection::web::{HttpClient, Reply, RequestError};
 use crate::cli::store::Store;
-use crate::cli::terminal::Failure;
 
 /// The first pause after a response with status 429. It doubles with each further one.
 const RATE_LIMIT_PAUSE: Duration = Duration::from_millis(100);

@@ -6,6 +6,13 @@ use clap::Parser;
 use http::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use tidings_agent_api::consul::query;
+use tidings_agent_catalog::SERF_HEALTH;
+use tidings_agent_catalog::registration::RegistrationError;
+use tidings_agent_command::connection::web::{part, typed};
+use tidings_agent_command::flags::Switch as _;
+use tidings_agent_command::terminal::{Failure, Terminal, no_words};
+use tidings_agent_member::lookup::query::PreparedQuery;
 use tidings_client::consul::{Node, Pairs};
 
 use super::agents::{AgentFlags, Agents, Need};
@@ -14,13 +21,6 @@ use super::consul_acl::Link;
 use super::instance::{Check, Instance, Registrations};
 use super::report::{Progress, Report};
 use super::tenancy;
-use crate::catalog::SERF_HEALTH;
-use crate::catalog::registration::RegistrationError;
-use crate::cli::connection::web::{part, typed};
-use crate::cli::flags::Switch as _;
-use crate::cli::terminal::{Failure, Terminal, no_words};
-use crate::consul::query;
-use crate::lookup::query::PreparedQuery;
 
 pub(super) const SEVERAL_PORTS: &str =
     "an instance has only one port in Tidings; register each of its `Ports` as a separate instance";

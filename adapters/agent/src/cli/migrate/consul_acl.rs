@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Deserialize;
 use serde_json::Value;
 use thiserror::Error;
+use tidings_agent_access::rules::{self, entries};
+use tidings_agent_access::{GLOBAL_MANAGEMENT, Level, Resource, Rule, check_name, identity_rules};
+use tidings_agent_command::connection::web::part;
+use tidings_agent_config::hcl;
 
 use super::api::{Api, ApiError, System, nullable};
-use crate::access::rules::{self, entries};
-use crate::access::{GLOBAL_MANAGEMENT, Level, Resource, Rule, check_name, identity_rules};
-use crate::cli::connection::web::part;
-use crate::config::hcl;
 
 /// The built-in policy can be renamed, so only its ID identifies it.
 const GLOBAL_MANAGEMENT_ID: &str = "00000000-0000-0000-0000-000000000001";

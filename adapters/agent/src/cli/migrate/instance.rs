@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+pub(super) use tidings_agent_catalog::mirror::MIRROR_PREFIX;
+use tidings_agent_store::announce::is_reserved;
 use tidings_client::consul::{Pairs, ServiceAddress, Weights};
 use tidings_core::registry::check::Health;
 use tidings_core::registry::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
 
 use super::api::{System, nullable};
-pub(super) use crate::catalog::mirror::MIRROR_PREFIX;
-use crate::store::announce::is_reserved;
 
 /// The metadata key of a copy. Its value is the system that has the original.
 const COPY_MARK: &str = "tidings-mirror";

@@ -8,11 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use tidings_agent_access::sha256;
 use tidings_client::consul::KvEntry;
 
 use super::agents::Agents;
 use super::api::{Api, ApiError, System};
-use crate::access::sha256;
 use crate::cli::store::{Condition, decode_value};
 
 /// The prefix of the import records.

@@ -4,6 +4,10 @@ use std::time::Duration;
 
 use clap::Parser;
 use serde_json::{Value, json};
+use tidings_agent_access::{Level, Resource};
+use tidings_agent_command::flags::Switch as _;
+use tidings_agent_command::terminal::{Failure, Terminal};
+use tidings_agent_runtime::util::duration;
 use tidings_core::store::RESERVED;
 use tokio::time::{Instant, sleep};
 
@@ -12,12 +16,8 @@ use super::api::{Api, ApiError};
 use super::key_state::{Difference, Entries, KeyState, RECORDS, Selection, highest_index, read_entries};
 use super::report::{Progress, Report, examples};
 use super::tenancy;
-use crate::access::{Level, Resource};
-use crate::cli::flags::Switch as _;
 use crate::cli::kv;
 use crate::cli::store::{Condition, VALUE_MAX, decode_value, in_path};
-use crate::cli::terminal::{Failure, Terminal};
-use crate::util::duration;
 
 /// Operations per transaction. Every kind of store accepts this many conditional writes.
 const OPERATIONS_MAX: usize = 32;

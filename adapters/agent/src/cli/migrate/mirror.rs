@@ -10,6 +10,13 @@ use clap::Parser;
 use http::StatusCode;
 use serde::Serialize;
 use serde_json::json;
+use tidings_agent_access::{Level, Resource};
+use tidings_agent_command::connection::web::part;
+use tidings_agent_command::flags::Switch as _;
+use tidings_agent_command::format::Format;
+use tidings_agent_command::signals::Signals;
+use tidings_agent_command::terminal::{Failure, Terminal, no_words};
+use tidings_agent_runtime::util::duration;
 use tidings_core::registry::check::Health;
 use tokio::time::{Instant, sleep};
 
@@ -20,13 +27,6 @@ use super::mirror_heartbeats::Heartbeats;
 use super::mirror_plan::{Action, Change, Duplicate, Plan, retirement};
 use super::mirror_reading::{Copies, Reading, ReloadGuard, SETTLE_TIME, is_configured, read};
 use super::report::Report;
-use crate::access::{Level, Resource};
-use crate::cli::connection::web::part;
-use crate::cli::flags::Switch as _;
-use crate::cli::format::Format;
-use crate::cli::signals::Signals;
-use crate::cli::terminal::{Failure, Terminal, no_words};
-use crate::util::duration;
 
 const NEEDS: [Need<'static>; 2] = [Need::All(Level::Write, Resource::Service, ""), Need::OwnNode];
 const POLL_INTERVAL: Duration = Duration::from_millis(250);

@@ -5,11 +5,11 @@
 
 use std::fmt;
 
+use tidings_agent_catalog::mirror::{listed_checks, notes};
 use tidings_core::registry::check::Health;
 
 use super::api::System;
 use super::instance::{Check, Instance, MIRROR_PREFIX, Registrations, worst};
-use crate::catalog::mirror::{listed_checks, notes};
 
 /// A copy as the mirror registers it.
 #[derive(Debug, PartialEq)]

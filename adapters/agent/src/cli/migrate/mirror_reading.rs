@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::Deserialize;
+use tidings_agent_command::connection::web::part;
 use tokio::time::Instant;
 
 use super::api::{Api, ApiError, System, nullable};
 use super::instance::{Check, Instance, Registrations};
-use crate::cli::connection::web::part;
 
 /// How long an agent that restarts or reloads gets to register its own services again.
 pub(super) const SETTLE_TIME: Duration = Duration::from_secs(2);

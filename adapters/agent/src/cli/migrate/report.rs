@@ -4,10 +4,9 @@ use std::fmt::Display;
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
-
-use crate::cli::format::Format;
-use crate::cli::terminal::{Failure, Terminal};
-use crate::util::quote::EscapedText;
+use tidings_agent_command::format::Format;
+use tidings_agent_command::terminal::{Failure, Terminal};
+use tidings_agent_runtime::util::quote::EscapedText;
 
 /// Exit status of a step that ran to its end and found problems.
 const HAS_PROBLEMS: u8 = 2;

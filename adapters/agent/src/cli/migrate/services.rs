@@ -10,6 +10,11 @@ use std::{fs, io};
 use clap::Parser;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
+use tidings_agent_access::{Level, Resource};
+use tidings_agent_catalog::decode::is_empty;
+use tidings_agent_command::connection::web::part;
+use tidings_agent_command::flags::Switch as _;
+use tidings_agent_command::terminal::{Failure, Terminal};
 use tokio::time::{Instant, sleep};
 
 use super::agents::{AgentFlags, Agents, Need};
@@ -17,11 +22,6 @@ use super::api::{Api, ApiError};
 use super::instance::{Check, IMPORT_NOTES, Instance, MIRROR_PREFIX, Registrations};
 use super::mirror_reading::read;
 use super::report::Report;
-use crate::access::{Level, Resource};
-use crate::catalog::decode::is_empty;
-use crate::cli::connection::web::part;
-use crate::cli::flags::Switch as _;
-use crate::cli::terminal::{Failure, Terminal};
 
 const NEEDS: [Need<'static>; 2] = [Need::All(Level::Write, Resource::Service, ""), Need::OwnNode];
 /// How long the mirror gets to see and remove the marks of an import.

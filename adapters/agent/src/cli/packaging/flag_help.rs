@@ -1,8 +1,7 @@
 //! Describes the flags of each command.
 
 use clap::{Arg, Parser};
-
-use crate::cli::flags::{configure, description, documented};
+use tidings_agent_command::flags::{configure, description, documented};
 
 /// A flag as packages show it: in manual pages and shell completions.
 pub(crate) struct FlagHelp {
@@ -15,7 +14,7 @@ pub(crate) struct FlagHelp {
 
 /// The flags of the agent, sorted by name.
 pub(crate) fn of_agent() -> Vec<FlagHelp> {
-    let flags = crate::config::Flags::all().into_iter().map(|flag| FlagHelp {
+    let flags = tidings_agent_config::Flags::all().into_iter().map(|flag| FlagHelp {
         name: flag.name.to_owned(),
         value: Some(flag.value.to_owned()).filter(|value| !value.is_empty()),
         help: flag.help,

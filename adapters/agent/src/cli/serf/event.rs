@@ -8,16 +8,15 @@ use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Parser};
 use http::Method;
 use serde::Deserialize;
+use tidings_agent_api::control_api::announce::{DeliveryReport, Request};
+use tidings_agent_command::connection::rpc::{RpcFlags, operate};
+use tidings_agent_command::connection::web::{DatacenterFlag, REQUEST_TIMEOUT, part};
+use tidings_agent_command::flags::Switch as _;
+use tidings_agent_command::format::Format;
+use tidings_agent_command::terminal::{Context as _, Failure, Terminal};
+use tidings_agent_runtime::util::duration;
+use tidings_agent_runtime::util::quote::EscapedText;
 use tidings_client::protocol::Event;
-
-use crate::cli::connection::rpc::{RpcFlags, operate};
-use crate::cli::connection::web::{DatacenterFlag, REQUEST_TIMEOUT, part};
-use crate::cli::flags::Switch as _;
-use crate::cli::format::Format;
-use crate::cli::terminal::{Context as _, Failure, Terminal};
-use crate::operations::announce::{DeliveryReport, Request};
-use crate::util::duration;
-use crate::util::quote::EscapedText;
 
 #[derive(Debug, Parser)]
 #[command(

@@ -1,17 +1,17 @@
 //! `force-leave`: marks a failed member as left, and reports its status at all members.
 
 use clap::Parser;
+use tidings_agent_api::control_api::remove::{RemovalSummary, Request};
+use tidings_agent_command::connection::client::Client;
+use tidings_agent_command::connection::rpc::RpcFlags;
+use tidings_agent_command::flags::Switch as _;
+use tidings_agent_command::format::Format;
+use tidings_agent_command::terminal::{Context as _, Failure, Terminal};
+use tidings_agent_runtime::util::quote::{EscapedText, Quoted};
 use tidings_client::Error;
 use tidings_client::protocol::MembersFiltered;
 
 use super::info::is_tidings;
-use crate::cli::connection::client::Client;
-use crate::cli::connection::rpc::RpcFlags;
-use crate::cli::flags::Switch as _;
-use crate::cli::format::Format;
-use crate::cli::terminal::{Context as _, Failure, Terminal};
-use crate::operations::remove::{RemovalSummary, Request};
-use crate::util::quote::{EscapedText, Quoted};
 
 /// Prefix of the agent's errors.
 const FAILED: &str = "Error force leaving";
@@ -124,8 +124,9 @@ fn exit_status(summary: &RemovalSummary) -> u8 {
 
 #[cfg(test)]
 mod tests {
+    use tidings_agent_api::control_api::remove::MemberView;
+
     use super::*;
-    use crate::operations::remove::MemberView;
 
     #[test]
     fn the_outcome_is_summarised_in_one_line() {

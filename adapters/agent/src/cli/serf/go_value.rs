@@ -3,9 +3,8 @@
 use std::fmt::Write as _;
 use std::net::IpAddr;
 
+use tidings_agent_runtime::util::quote::Quoted;
 use tidings_client::protocol::{Member, StreamRecord};
-
-use crate::util::quote::Quoted;
 
 /// The fields of a record with their values, sorted by name. Serf's order is arbitrary.
 pub(crate) fn fields(record: &StreamRecord) -> Vec<(&'static str, String)> {

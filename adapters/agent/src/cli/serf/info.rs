@@ -2,15 +2,15 @@
 
 use clap::Parser;
 use serde_json::json;
+use tidings_agent_api::control_api::handlers::HandlerList;
+use tidings_agent_command::connection::client::Client;
+use tidings_agent_command::connection::rpc::{RpcFlags, operate};
+use tidings_agent_command::format::Format;
+use tidings_agent_command::terminal::{Context as _, Failure, Terminal};
+use tidings_agent_runtime::util::quote::EscapedText;
 use tidings_client::protocol::StatsResponse;
 
-use crate::cli::connection::client::Client;
-use crate::cli::connection::rpc::{RpcFlags, operate};
-use crate::cli::format::Format;
 use crate::cli::handlers::title;
-use crate::cli::terminal::{Context as _, Failure, Terminal};
-use crate::operations::handlers::HandlerList;
-use crate::util::quote::EscapedText;
 
 #[derive(Debug, Parser)]
 #[command(

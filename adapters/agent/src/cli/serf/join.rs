@@ -2,12 +2,11 @@
 
 use clap::Parser;
 use serde_json::{Value, json};
+use tidings_agent_command::connection::rpc::{self, RpcFlags};
+use tidings_agent_command::flags::Switch as _;
+use tidings_agent_command::terminal::{Context as _, Failure, Terminal, require_words};
+use tidings_agent_config::SeedList;
 use tidings_core::CommandError;
-
-use crate::cli::connection::rpc::{self, RpcFlags};
-use crate::cli::flags::Switch as _;
-use crate::cli::terminal::{Context as _, Failure, Terminal, require_words};
-use crate::config::SeedList;
 
 #[derive(Debug, Parser)]
 #[command(

@@ -4,8 +4,7 @@ use std::ffi::OsString;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-
-use crate::cli::terminal::Terminal;
+use tidings_agent_command::terminal::Terminal;
 
 /// The largest of the three sizes.
 const KEY_BYTES: usize = 32;

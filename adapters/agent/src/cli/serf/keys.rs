@@ -1,16 +1,16 @@
 //! `keys`: manages the cluster's encryption keys.
 
 use clap::Parser;
+use tidings_agent_command::connection::client::Client;
+use tidings_agent_command::connection::rpc::RpcFlags;
+use tidings_agent_command::flags::Switch as _;
+use tidings_agent_command::format::Format;
+use tidings_agent_command::table;
+use tidings_agent_command::terminal::{Context as _, Failure, Terminal, no_words};
 use tidings_client::Error;
 use tidings_client::protocol::KeyResponse;
 
 use super::rotate::{self, Cluster};
-use crate::cli::connection::client::Client;
-use crate::cli::connection::rpc::RpcFlags;
-use crate::cli::flags::Switch as _;
-use crate::cli::format::Format;
-use crate::cli::table;
-use crate::cli::terminal::{Context as _, Failure, Terminal, no_words};
 
 #[derive(Debug, Parser)]
 #[command(

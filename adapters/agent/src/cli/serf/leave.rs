@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use clap::Parser;
 use serde_json::json;
+use tidings_agent_api::control_api::store_status::StoreStatus;
+use tidings_agent_command::connection::rpc::{self, RpcFlags};
+use tidings_agent_command::flags::Switch as _;
+use tidings_agent_command::terminal::{Context as _, Failure, Terminal};
+use tidings_agent_member::control::Left;
+use tidings_agent_runtime::util::quote::{EscapedText, Quoted};
 use tidings_client::Error;
 
 use super::info::is_tidings;
-use crate::cli::connection::rpc::{self, RpcFlags};
-use crate::cli::flags::Switch as _;
-use crate::cli::terminal::{Context as _, Failure, Terminal};
-use crate::control::Left;
-use crate::operations::store_status::StoreStatus;
-use crate::util::quote::{EscapedText, Quoted};
 
 const FAILED: &str = "Error leaving";
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);

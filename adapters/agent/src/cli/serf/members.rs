@@ -6,20 +6,21 @@ use std::time::Duration;
 use clap::Parser;
 use regex::Regex;
 use serde::Serialize;
+use tidings_agent_api::control_api::MemberList;
+use tidings_agent_api::control_api::versions::{self, Versions};
+use tidings_agent_command::connection::client::Client;
+use tidings_agent_command::connection::rpc::{self, RpcFlags};
+use tidings_agent_command::flags::Switch as _;
+use tidings_agent_command::format::Format;
+use tidings_agent_command::interrupt::Interrupt;
+use tidings_agent_command::table;
+use tidings_agent_command::terminal::{Context as _, Failure, Terminal};
+use tidings_agent_runtime::util::quote::EscapedText;
 use tidings_client::protocol::{Member, MembersFiltered};
 use tidings_core::federation::{PEERS_TAG, datacenter_of};
 
 use crate::cli::catalog::changes::changes;
-use crate::cli::connection::client::Client;
-use crate::cli::connection::rpc::{self, RpcFlags};
-use crate::cli::flags::Switch as _;
-use crate::cli::format::Format;
-use crate::cli::interrupt::Interrupt;
-use crate::cli::terminal::{Context as _, Failure, Terminal};
-use crate::cli::{table, tag};
-use crate::operations::MemberList;
-use crate::operations::versions::{self, Versions};
-use crate::util::quote::EscapedText;
+use crate::cli::tag;
 
 #[derive(Debug, Parser)]
 #[command(

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use clap::Parser;
+use tidings_agent_command::connection::rpc::RpcFlags;
+use tidings_agent_command::interrupt::Interrupt;
+use tidings_agent_command::terminal::{Context as _, Failure, Terminal};
 use tidings_client::Error;
 use tidings_client::protocol::StreamRecord;
 use tokio::time::timeout;
 
 use super::go_value;
-use crate::cli::connection::rpc::RpcFlags;
-use crate::cli::interrupt::Interrupt;
-use crate::cli::terminal::{Context as _, Failure, Terminal};
 
 /// How long to wait for each remaining event after the log has ended. Over HTTP, events have a separate connection, which
 /// may stay open.

@@ -5,19 +5,20 @@ use std::ffi::OsString;
 
 use clap::Parser;
 use serde::Serialize;
+use tidings_agent_command::connection::client::Client;
+use tidings_agent_command::connection::rpc::RpcFlags;
+use tidings_agent_command::flags::{Switch as _, integer};
+use tidings_agent_command::format::Format;
+use tidings_agent_command::interrupt::Interrupt;
+use tidings_agent_command::json;
+use tidings_agent_command::terminal::{Context as _, Failure, Terminal};
+use tidings_agent_runtime::util::duration;
+use tidings_agent_runtime::util::quote::EscapedText;
 use tidings_client::Error;
 use tidings_client::protocol::{Query, QueryRecord, QueryRecordKind};
 
 use super::event::name_and_payload;
-use crate::cli::connection::client::Client;
-use crate::cli::connection::rpc::RpcFlags;
-use crate::cli::flags::{Switch as _, integer};
-use crate::cli::format::Format;
-use crate::cli::interrupt::Interrupt;
-use crate::cli::terminal::{Context as _, Failure, Terminal};
-use crate::cli::{json, tag};
-use crate::util::duration;
-use crate::util::quote::EscapedText;
+use crate::cli::tag;
 
 /// Larger queries need TCP, so they miss agents that accept no connections.
 const LARGE: usize = 1024;

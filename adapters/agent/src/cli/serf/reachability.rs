@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use clap::Parser;
+use tidings_agent_command::connection::client::{Client, Subscription};
+use tidings_agent_command::connection::rpc::RpcFlags;
+use tidings_agent_command::flags::Switch as _;
+use tidings_agent_command::interrupt::Interrupt;
+use tidings_agent_command::terminal::{Context as _, Failure, Terminal};
+use tidings_agent_runtime::util::quote::EscapedText;
 use tidings_client::protocol::{Query, QueryRecord, QueryRecordKind};
 
-use crate::cli::connection::client::{Client, Subscription};
-use crate::cli::connection::rpc::RpcFlags;
 use crate::cli::doctor::{self, Finding};
-use crate::cli::flags::Switch as _;
-use crate::cli::interrupt::Interrupt;
-use crate::cli::terminal::{Context as _, Failure, Terminal};
-use crate::util::quote::EscapedText;
 
 #[derive(Debug, Parser)]
 #[command(

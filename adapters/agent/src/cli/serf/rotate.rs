@@ -7,17 +7,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::Serialize;
+use tidings_agent_api::control_api::KeyReport;
+use tidings_agent_command::connection::client::Client;
+use tidings_agent_command::connection::rpc::RpcFlags;
+use tidings_agent_command::format::Format;
+use tidings_agent_command::terminal::{Context as _, Failure, Terminal};
+use tidings_agent_config::decode_key;
+use tidings_agent_runtime::util::quote::EscapedText;
 use tidings_client::Error;
 use tidings_client::protocol::{KeyResponse, Query, QueryRecordKind};
 
 use super::keygen;
-use crate::cli::connection::client::Client;
-use crate::cli::connection::rpc::RpcFlags;
-use crate::cli::format::Format;
-use crate::cli::terminal::{Context as _, Failure, Terminal};
-use crate::config::decode_key;
-use crate::operations::KeyReport;
-use crate::util::quote::EscapedText;
 
 /// Attempts of a query before members are pinged. Gossip may miss a member.
 const TRIES: usize = 4;

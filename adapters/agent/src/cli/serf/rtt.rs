@@ -1,12 +1,11 @@
 //! `rtt`: estimates the round-trip time between two members.
 
 use clap::Parser;
+use tidings_agent_command::connection::client::Client;
+use tidings_agent_command::connection::rpc::RpcFlags;
+use tidings_agent_command::terminal::{Context as _, Failure, Terminal};
+use tidings_agent_runtime::util::quote::Quoted;
 use tidings_client::protocol::Coordinate;
-
-use crate::cli::connection::client::Client;
-use crate::cli::connection::rpc::RpcFlags;
-use crate::cli::terminal::{Context as _, Failure, Terminal};
-use crate::util::quote::Quoted;
 
 #[derive(Debug, Parser)]
 #[command(

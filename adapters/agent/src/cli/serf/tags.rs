@@ -1,10 +1,10 @@
 //! `tags`: changes the agent's tags.
 
 use clap::Parser;
+use tidings_agent_command::connection::rpc::RpcFlags;
+use tidings_agent_command::terminal::{Context as _, Failure, Terminal, no_words};
 
-use crate::cli::connection::rpc::RpcFlags;
 use crate::cli::tag;
-use crate::cli::terminal::{Context as _, Failure, Terminal, no_words};
 
 #[derive(Debug, Parser)]
 #[command(

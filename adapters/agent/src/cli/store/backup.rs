@@ -8,17 +8,17 @@ use bytes::Bytes;
 use clap::Parser;
 use http::Method;
 use serde::{Deserialize, Serialize};
+use tidings_agent_command::connection::web::{HttpFlags, RequestError};
+use tidings_agent_command::flags::Switch as _;
+use tidings_agent_command::terminal::{Context as _, Failure, Terminal};
+use tidings_agent_member::persist::offline_restore;
+use tidings_agent_runtime::util::errors::reason;
+use tidings_agent_runtime::util::files;
+use tidings_agent_runtime::util::quote::EscapedText;
+use tidings_agent_store::backup::archive::{self, Origin};
+use tidings_agent_store::backup::{Backup, FILE_BYTES_MAX, RestoreReport};
 
 use super::Store;
-use crate::cli::connection::web::{HttpFlags, RequestError};
-use crate::cli::flags::Switch as _;
-use crate::cli::terminal::{Context as _, Failure, Terminal};
-use crate::persist::offline_restore;
-use crate::store::backup::archive::{self, Origin};
-use crate::store::backup::{Backup, FILE_BYTES_MAX, RestoreReport};
-use crate::util::errors::reason;
-use crate::util::files;
-use crate::util::quote::EscapedText;
 
 const NOT_SAVED: &str = "Error saving the backup";
 /// The advice after a restore whose outcome is unknown.

@@ -13,13 +13,12 @@ use http::{Method, StatusCode};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use serde::Deserialize;
 use serde_json::{Value, json};
+use tidings_agent_command::connection::web::{HttpClient, REQUEST_TIMEOUT, Reply, RequestError, part};
+use tidings_agent_command::terminal::{Failure, Terminal};
+use tidings_agent_runtime::util::quote::EscapedText;
 use tidings_client::consul::KvEntry;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
-
-use super::connection::web::{HttpClient, REQUEST_TIMEOUT, Reply, RequestError, part};
-use super::terminal::{Failure, Terminal};
-use crate::util::quote::EscapedText;
 
 /// Time-out of requests with many keys or a large value.
 const BULK_TIMEOUT: Duration = Duration::from_secs(600);

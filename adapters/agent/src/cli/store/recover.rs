@@ -5,12 +5,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Parser;
+use tidings_agent_command::flags::Switch as _;
+use tidings_agent_command::terminal::{Context as _, Failure, Terminal, no_words};
+use tidings_agent_member::persist::recover::{Recovered, Recovery};
+use tidings_agent_runtime::util::quote::EscapedText;
 
 use crate::cli::doctor::listed;
-use crate::cli::flags::Switch as _;
-use crate::cli::terminal::{Context as _, Failure, Terminal, no_words};
-use crate::persist::recover::{Recovered, Recovery};
-use crate::util::quote::EscapedText;
 
 /// The longest lease of `lock` and `elect`. After it, no command runs under a lock of the old store.
 const LEASE_WAIT: Duration = Duration::from_secs(90);

@@ -6,16 +6,16 @@ use clap::Parser;
 use http::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+use tidings_agent_command::connection::web::{HttpFlags, RequestError, part, typed};
+use tidings_agent_command::format::Format;
+use tidings_agent_command::table;
+use tidings_agent_command::terminal::{Failure, Terminal, no_words, require_words};
+use tidings_agent_runtime::util::duration;
+use tidings_agent_runtime::util::quote::EscapedText;
+use tidings_agent_store::api::locks::LockInfo;
 use tidings_client::consul::{Session, SessionCheck};
 
 use super::Store;
-use crate::cli::connection::web::{HttpFlags, RequestError, part, typed};
-use crate::cli::format::Format;
-use crate::cli::table;
-use crate::cli::terminal::{Failure, Terminal, no_words, require_words};
-use crate::store::api::locks::LockInfo;
-use crate::util::duration;
-use crate::util::quote::EscapedText;
 
 /// Maximum number of a session's locks that `session list` prints as text.
 const LOCKS_SHOWN: usize = 3;

@@ -1,19 +1,18 @@
 //! `store status`: shows whether the store is available, and the state of its replicas.
 
 use clap::Parser;
+use tidings_agent_api::control_api::examine::divergence::DIVERGED_REPLICA;
+use tidings_agent_api::control_api::examine::store::OUT_OF_SPACE;
+use tidings_agent_api::control_api::store_status::{Availability, DIFFERING_ACLS, StoreKind, StoreStatus};
+use tidings_agent_command::connection::rpc::{self, RpcFlags};
+use tidings_agent_command::format::Format;
+use tidings_agent_command::table;
+use tidings_agent_command::terminal::{Failure, Terminal, no_words};
+use tidings_agent_runtime::util::quote::EscapedText;
+use tidings_agent_store::announce::short_id;
+use tidings_agent_store::replicated::agreement::DataState;
+use tidings_agent_store::replicated::status::{ReplicaReport, ReplicaRow};
 use tidings_replica::Role;
-
-use crate::cli::connection::rpc::{self, RpcFlags};
-use crate::cli::format::Format;
-use crate::cli::table;
-use crate::cli::terminal::{Failure, Terminal, no_words};
-use crate::operations::examine::divergence::DIVERGED_REPLICA;
-use crate::operations::examine::store::OUT_OF_SPACE;
-use crate::operations::store_status::{Availability, DIFFERING_ACLS, StoreKind, StoreStatus};
-use crate::store::announce::short_id;
-use crate::store::replicated::agreement::DataState;
-use crate::store::replicated::status::{ReplicaReport, ReplicaRow};
-use crate::util::quote::EscapedText;
 
 #[derive(Debug, Parser)]
 #[command(

@@ -4,9 +4,8 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use tidings_agent_api::control_api::traffic::Traffic;
 use tidings_client::protocol::{Member, StatsResponse, StreamRecord};
-
-use crate::operations::traffic::Traffic;
 
 /// Events that are remembered.
 const EVENTS: usize = 200;

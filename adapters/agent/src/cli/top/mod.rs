@@ -8,6 +8,12 @@ use std::io::{self, IsTerminal as _};
 use std::time::{Duration, Instant};
 
 use clap::Parser;
+use tidings_agent_api::control_api::traffic;
+use tidings_agent_command::connection::client::{Client, Subscription};
+use tidings_agent_command::connection::rpc::{RpcFlags, operate};
+use tidings_agent_command::signals::{self, Signals};
+use tidings_agent_command::terminal::{Context as _, Failure, Terminal, no_words};
+use tidings_agent_runtime::util::duration;
 use tidings_client::Error;
 use tidings_client::protocol::StreamRecord;
 use tokio::sync::mpsc;
@@ -15,12 +21,6 @@ use tokio::task::JoinSet;
 
 use self::board::{Board, Sample};
 use self::screen::{Key, Screen};
-use super::connection::client::{Client, Subscription};
-use super::connection::rpc::{RpcFlags, operate};
-use crate::cli::signals::{self, Signals};
-use crate::cli::terminal::{Context as _, Failure, Terminal, no_words};
-use crate::operations::traffic;
-use crate::util::duration;
 
 #[derive(Debug, Parser)]
 #[command(

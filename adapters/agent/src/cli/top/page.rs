@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use tidings_agent_api::control_api::traffic::Traffic;
+use tidings_agent_runtime::util::help_text;
+use tidings_agent_runtime::util::quote::EscapedText;
+
 use super::super::tag;
 use super::board::{Board, Row};
-use crate::operations::traffic::Traffic;
-use crate::util::help_text;
-use crate::util::quote::EscapedText;
 
 /// How a piece of text looks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

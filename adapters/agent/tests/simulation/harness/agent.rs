@@ -2,14 +2,14 @@
 
 use std::sync::{Arc, LazyLock};
 
+use tidings_agent_config::{Flags, resolve};
+use tidings_agent_daemon::agent::Agent;
+use tidings_agent_daemon::agent::main_loop::{MainLoop, Outputs};
+use tidings_agent_daemon::agent::signals::{AgentSignal, Signals};
+use tidings_agent_runtime::log::{Console, Log};
 use tokio::sync::mpsc;
 
 use super::process::Process;
-use crate::config::{Flags, resolve};
-use crate::daemon::Agent;
-use crate::daemon::main_loop::{MainLoop, Outputs};
-use crate::daemon::signals::{AgentSignal, Signals};
-use crate::log::{Console, Log};
 
 /// Each console has a thread, so all agents share one. Tests read the log instead.
 static OUTPUTS: LazyLock<Outputs> = LazyLock::new(|| {

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use tidings_agent_runtime::util::mutex::lock;
+use tidings_agent_store::replicated::status::{ReplicaReport, ReplicaRow};
 use tidings_core::Time;
 use tidings_core::store::{Change, Store};
 use tidings_replica::{Contents, Status};
 
 use super::{World, millis, secs};
-use crate::store::replicated::status::{ReplicaReport, ReplicaRow};
-use crate::util::mutex::lock;
 
 const CHECK_INTERVAL: Duration = millis(100);
 

@@ -8,9 +8,8 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use tidings_agent_store::replicated::files::set_aside_dirs;
 use tidings_sim::SeededRng;
-
-use crate::store::replicated::files::set_aside_dirs;
 
 /// The contents of a replica's files.
 pub(crate) type Files = BTreeMap<tidings_replica::File, Vec<u8>>;

@@ -7,6 +7,12 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
+use tidings_agent_api::consul::SIMULATED_LISTENER;
+use tidings_agent_runtime::simulation::{FIND_MACHINE, Machine};
+use tidings_agent_runtime::util::mutex::lock;
+use tidings_agent_runtime::{task, version};
+use tidings_agent_store::simulation::{HOOKS, Hooks};
+use tidings_agent_web::Api;
 use tidings_core::Config;
 use tidings_replica::{BoxFuture, Host, ProposalFate, Replica, Settings};
 use tidings_tokio::{Events, Handle, Options, SpawnError};
@@ -14,12 +20,6 @@ use tokio::sync::mpsc;
 
 use super::http;
 use super::process::Process;
-use crate::consul::SIMULATED_LISTENER;
-use crate::store::simulation::{HOOKS, Hooks};
-use crate::util::mutex::lock;
-use crate::util::simulation::{FIND_MACHINE, Machine};
-use crate::util::{task, version};
-use crate::web::Api;
 
 /// The Unix time in milliseconds at which every run starts. The turmoil driver uses the same.
 pub(crate) const EPOCH_MILLIS: u64 = 1_000_000_000_000;

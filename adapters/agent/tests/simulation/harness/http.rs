@@ -5,13 +5,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::HeaderMap;
 use serde_json::Value;
+use tidings_agent_runtime::task;
+use tidings_agent_web::params::Params;
+use tidings_agent_web::{Api, Body, Request, Response};
 use tokio::sync::{mpsc, oneshot};
 
 use super::process::Shared;
 use super::{World, secs};
-use crate::util::task;
-use crate::web::params::Params;
-use crate::web::{Api, Body, Request, Response};
 
 pub(super) type Exchange = (Request, oneshot::Sender<Reply>);
 /// Dropping it hangs up. It fails if the agent ends first.

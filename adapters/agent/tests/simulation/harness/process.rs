@@ -13,6 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
+use tidings_agent_runtime::util::mutex::lock;
 use tidings_replica::{BoxFuture, ProposalFate, Replica};
 use tidings_sim::SeededRng;
 use tokio::sync::{mpsc, oneshot};
@@ -20,7 +21,6 @@ use tokio::sync::{mpsc, oneshot};
 use super::disk::Disk;
 use super::hooks::Bug;
 use super::http::Exchange;
-use crate::util::mutex::lock;
 
 thread_local! {
     static CURRENT: RefCell<Option<Arc<Process>>> = const { RefCell::new(None) };

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use tidings_agent_runtime::util::mutex::lock;
 use tidings_core::store::{Condition, Entry, Operation, Session};
 use tidings_replica::{Error, Quorum, Replica, Role, Status};
 
 use super::{World, secs};
-use crate::util::mutex::lock;
 
 /// What a replica holds.
 pub(crate) type Dump = (u64, Vec<Entry>, Vec<Session>);

@@ -9,6 +9,9 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use tidings_agent_daemon::agent::signals::AgentSignal;
+use tidings_agent_runtime::log::{Level, Line, Log};
+use tidings_agent_runtime::util::mutex::lock;
 use tidings_sim::{Purpose, SeededRng};
 use tokio::sync::{mpsc, oneshot};
 
@@ -19,9 +22,6 @@ use super::hooks::Bug;
 use super::images::Recorder;
 use super::process::{Process, Shared, State};
 use super::{millis, secs};
-use crate::daemon::signals::AgentSignal;
-use crate::log::{Level, Line, Log};
-use crate::util::mutex::lock;
 
 /// All hosts advance by this much in turn.
 pub(super) const TICK: Duration = millis(5);

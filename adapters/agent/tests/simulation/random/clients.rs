@@ -5,15 +5,15 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use tidings_agent_runtime::util::mutex::lock;
 use tidings_sim::SeededRng;
 use tidings_test_support::linear::{self, Call, FENCED, KEYS, LOCK, Request, Returned, Version};
 use tokio::time::{sleep, timeout};
 
-use crate::simulation::harness::http::Reply;
-use crate::simulation::harness::process::Shared;
-use crate::simulation::harness::store::Dump;
-use crate::simulation::harness::{millis, secs};
-use crate::util::mutex::lock;
+use crate::harness::http::Reply;
+use crate::harness::process::Shared;
+use crate::harness::store::Dump;
+use crate::harness::{millis, secs};
 
 /// Clients move on to new keys once a history has this many calls, because the checker takes only short histories.
 const CALLS_MAX: usize = 100;

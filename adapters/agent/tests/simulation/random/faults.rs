@@ -5,11 +5,11 @@
 use std::time::Duration;
 
 use serde_json::json;
+use tidings_agent_daemon::agent::signals::AgentSignal;
 use tidings_replica::{File, ProposalFate};
 use tidings_sim::SeededRng;
 
-use crate::daemon::signals::AgentSignal;
-use crate::simulation::harness::{World, millis, secs};
+use crate::harness::{World, millis, secs};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Fault {

@@ -12,6 +12,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use serde_json::json;
+use tidings_agent_runtime::util::mutex::lock;
 use tidings_sim::{Purpose, SeededRng, each_seed_parallel};
 
 use self::clients::{Client, Record};
@@ -20,7 +21,6 @@ use self::progress::{CHECK_RELEASE_MAX, HOST_RELEASE_MAX, Holder, RECOVERY_MAX, 
 use super::harness::hooks::Bug;
 use super::harness::{World, millis, secs};
 use super::replicas::{STORE_KEY, converted, replicas, single_store};
-use crate::util::mutex::lock;
 
 const ROUNDS: usize = 4;
 /// A voter or learner that is gone is replaced after a minute.

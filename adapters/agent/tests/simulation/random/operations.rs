@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use tidings_agent_daemon::agent::signals::AgentSignal;
+use tidings_agent_runtime::util::mutex::lock;
+
 use super::Run;
 use super::progress::{RECOVERY_MAX, await_service};
 use super::scenarios::Scenario;
-use crate::daemon::signals::AgentSignal;
-use crate::simulation::harness::{World, millis, secs};
-use crate::util::mutex::lock;
+use crate::harness::{World, millis, secs};
 
 pub(super) const ALL: [Scenario; 4] = [clone_voter, rename_hosts, resize, skip_write];
 

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::simulation::harness::http::Reply;
-use crate::simulation::harness::{World, millis, secs};
+use crate::harness::http::Reply;
+use crate::harness::{World, millis, secs};
 
 /// After a fault, the time until all healthy agents serve again. A silent connection takes 6 s to fail, and may be
 /// followed by an election, and by a request that has already been sent to the wrong replica.

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use tidings_agent_runtime::util::mutex::lock;
+
 use super::faults::repair;
 use super::progress::{RECOVERY_MAX, await_service};
 use super::{HEALTHY_WITHIN, Run};
-use crate::simulation::harness::images::Moment;
-use crate::simulation::harness::{World, millis, secs};
-use crate::util::mutex::lock;
+use crate::harness::images::Moment;
+use crate::harness::{World, millis, secs};
 
 fn store_id(world: &World, host: usize) -> Option<String> {
     Some(world.status(host)?.advert.store?.id)

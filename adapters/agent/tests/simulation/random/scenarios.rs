@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::Run;
 use super::faults::Fault;
 use super::progress::{Holder, RECOVERY_MAX, REVIEW_MAX, await_service, await_slow_service};
-use crate::simulation::harness::{millis, secs};
+use crate::harness::{millis, secs};
 
 pub(super) type Scenario = fn(&mut Run) -> Result<(), String>;
 

@@ -6,13 +6,13 @@ use tidings_core::store::Condition;
 use tidings_replica::{Bug, Error, ProposalFate};
 
 use super::{acquire, next_leader, session_id, three_voters};
-use crate::simulation::harness::{World, secs};
+use crate::harness::{World, secs};
 
 type Scenario = fn(&mut World) -> Result<(), String>;
 
 fn assert_detects(bug: Bug, check: &str, scenario: Scenario) {
     assert_eq!(scenario(&mut three_voters(1, 3, None)), Ok(()));
-    let wrong = scenario(&mut three_voters(1, 3, Some(crate::simulation::harness::hooks::Bug::Replica(bug))))
+    let wrong = scenario(&mut three_voters(1, 3, Some(crate::harness::hooks::Bug::Replica(bug))))
         .expect_err("the bug goes unnoticed");
     assert!(wrong.starts_with(check), "{wrong}");
 }

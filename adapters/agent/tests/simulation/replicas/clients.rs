@@ -1,12 +1,12 @@
 //! What clients of the HTTP API see while replicas fail, leave and move.
 
 use serde_json::{Value, json};
+use tidings_agent_daemon::agent::signals::AgentSignal;
 use tidings_replica::File;
 
 use super::{next_leader, status, with_client};
-use crate::daemon::signals::AgentSignal;
-use crate::simulation::harness::{World, millis, secs};
-use crate::simulation::random::progress::Holder;
+use crate::harness::{World, millis, secs};
+use crate::random::progress::Holder;
 
 #[track_caller]
 fn await_tolerance(world: &mut World, host: usize, tolerance: u8, voters: u8) {

@@ -5,8 +5,8 @@ use std::time::Duration;
 use tidings_core::store::Condition;
 
 use super::{converted, replicas, single_store, three_voters};
-use crate::simulation::harness::store::Dump;
-use crate::simulation::harness::{World, secs};
+use crate::harness::store::Dump;
+use crate::harness::{World, secs};
 
 /// Runs `scenario` with a crash at each of its steps. A node that has crashed is started again by [`settle`].
 fn crash_at_each_step(setup: fn() -> World, scenario: fn(&mut World)) {

@@ -3,7 +3,7 @@
 use tidings_replica::File;
 
 use super::{converted, status, three_voters, with_client};
-use crate::simulation::harness::{World, millis, secs};
+use crate::harness::{World, millis, secs};
 
 #[test]
 fn a_leader_replaces_its_damaged_snapshot() {

@@ -3,12 +3,12 @@
 use std::fs;
 
 use serde_json::Value;
+use tidings_agent_store::replicated::files::set_aside_dirs;
 use tidings_replica::{Bug, Error, Role};
 
 use super::{metric, next_leader, problems, replicas, single_store, status, three_voters, with_client};
-use crate::simulation::harness::images::Image;
-use crate::simulation::harness::{World, millis, secs};
-use crate::store::replicated::files::set_aside_dirs;
+use crate::harness::images::Image;
+use crate::harness::{World, millis, secs};
 
 /// The names of a host's directories in `set-aside`, without their times.
 fn set_aside(world: &World, host: usize) -> Vec<String> {
@@ -178,8 +178,7 @@ fn a_replica_that_is_ahead_of_a_restored_majority_keeps_its_files_and_says_so() 
 
 #[test]
 fn without_the_check_of_each_message_the_replica_that_is_ahead_hides_later_writes() {
-    let mut world =
-        three_voters(1, 3, Some(crate::simulation::harness::hooks::Bug::Replica(Bug::NoHistoryCheck)));
+    let mut world = three_voters(1, 3, Some(crate::harness::hooks::Bug::Replica(Bug::NoHistoryCheck)));
     let wrong = restore_majority(&mut world, Return::OneAgainstOne).unwrap_err();
     assert!(wrong.starts_with("stale"), "{wrong}");
 }

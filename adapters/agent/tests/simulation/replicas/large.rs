@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use super::with_client;
-use crate::simulation::harness::{World, secs};
-use crate::simulation::single;
+use crate::harness::{World, secs};
+use crate::single;
 
 const ALL: &str = "/v1/kv/big/?recurse";
 const CUT_OFF: &str = "the response was cut off";

@@ -1,11 +1,11 @@
 //! Replacing hosts with `leave` and with signals.
 
 use serde_json::json;
+use tidings_agent_daemon::agent::signals::AgentSignal;
 use tidings_replica::Role;
 
 use super::{add_spare, replicas, single_store, status, with_client};
-use crate::daemon::signals::AgentSignal;
-use crate::simulation::harness::{World, millis, secs};
+use crate::harness::{World, millis, secs};
 
 const LEAVE: &str = "/v1/agent/leave";
 

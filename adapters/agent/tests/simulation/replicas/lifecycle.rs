@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use tidings_agent_daemon::agent::signals::AgentSignal;
 use tidings_core::store::Condition;
 use tidings_replica::{Error, File, Role, Survivor};
 
 use super::{STORE_KEY, acquire, converted, next_leader, replicas, session_id, single_store, three_voters};
-use crate::daemon::signals::AgentSignal;
-use crate::simulation::harness::hooks::EPOCH_MILLIS;
-use crate::simulation::harness::{World, secs};
+use crate::harness::hooks::EPOCH_MILLIS;
+use crate::harness::{World, secs};
 
 fn role(world: &World, node: usize) -> Role {
     world.status(node).unwrap().role

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tidings_replica::ProposalFate;
 
 use super::{metric, problems, with_client};
-use crate::simulation::harness::{World, millis, secs};
+use crate::harness::{World, millis, secs};
 
 /// The store serves without a takeover, and fails over. Returns the problems that were reported in between.
 fn serves_and_fails_over(world: &mut World, client: usize, limit: Duration) -> Vec<String> {

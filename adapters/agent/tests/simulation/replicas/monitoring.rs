@@ -1,12 +1,12 @@
 //! What operators and their tools see of a replicated store, and what still works without a quorum.
 
 use serde_json::{Value, json};
+use tidings_agent_daemon::agent::signals::AgentSignal;
+use tidings_agent_store::backup::archive;
 
 use super::{STORE_KEY, add_spare, metric, problems, replicas, single_store, status, with_client};
-use crate::daemon::signals::AgentSignal;
-use crate::simulation::harness::{World, millis, secs};
-use crate::simulation::single;
-use crate::store::backup::archive;
+use crate::harness::{World, millis, secs};
+use crate::single;
 
 const GOSSIP_KEY: &str = "ZmVkY2JhOTg3NjU0MzIxMA==";
 const HEALTH: &str = "/v1/operator/autopilot/health";

@@ -3,7 +3,7 @@
 use tidings_replica::{File, Role};
 
 use super::{converted, status, three_voters, with_client};
-use crate::simulation::harness::{World, millis, secs};
+use crate::harness::{World, millis, secs};
 
 fn voters(world: &World) -> Vec<String> {
     world.status(world.leader().unwrap()).unwrap().voters

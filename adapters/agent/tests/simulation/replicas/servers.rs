@@ -1,11 +1,11 @@
 //! Servers in Consul mode, whose store follows their number.
 
 use serde_json::{Value, json};
+use tidings_agent_daemon::agent::signals::AgentSignal;
 use tidings_replica::File;
 
 use super::{STORE_KEY, converted, problems, single_store, status};
-use crate::daemon::signals::AgentSignal;
-use crate::simulation::harness::{World, secs};
+use crate::harness::{World, secs};
 
 const GOSSIP_KEY: &str = "AAECAwQFBgcICQoLDA0ODw==";
 

@@ -1,12 +1,12 @@
 //! Sessions and locks across changes of leader.
 
 use serde_json::json;
+use tidings_agent_daemon::agent::signals::AgentSignal;
 
 use super::{next_leader, with_client};
-use crate::daemon::signals::AgentSignal;
-use crate::simulation::harness::{World, millis, secs};
-use crate::simulation::random::progress::Holder;
-use crate::simulation::single;
+use crate::harness::{World, millis, secs};
+use crate::random::progress::Holder;
+use crate::single;
 
 #[test]
 fn a_holder_that_fails_during_an_election_loses_its_lock_within_seconds() {

@@ -1,10 +1,10 @@
 //! Stores that lose voters on purpose, and the other settings that an operator changes.
 
+use tidings_agent_daemon::agent::signals::AgentSignal;
 use tidings_replica::Role;
 
 use super::{STORE_KEY, converted, problems, replicas, single_store, status, with_client};
-use crate::daemon::signals::AgentSignal;
-use crate::simulation::harness::{World, millis, secs};
+use crate::harness::{World, millis, secs};
 
 fn five_voters() -> (World, usize) {
     let mut world = replicas(1, 5, 5, None);

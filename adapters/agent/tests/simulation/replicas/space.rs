@@ -3,9 +3,9 @@
 use serde_json::json;
 
 use super::{metric, status, with_client};
-use crate::simulation::harness::{World, secs};
-use crate::simulation::random::progress::Holder;
-use crate::simulation::single;
+use crate::harness::{World, secs};
+use crate::random::progress::Holder;
+use crate::single;
 
 const CAPACITY: u64 = 640_000;
 const VALUE_BYTES: usize = 10_000;

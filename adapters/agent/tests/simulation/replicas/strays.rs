@@ -3,10 +3,10 @@
 use std::fs;
 
 use serde_json::json;
+use tidings_agent_daemon::agent::signals::AgentSignal::Terminate;
 
 use super::{problems, status};
-use crate::daemon::signals::AgentSignal::Terminate;
-use crate::simulation::harness::{World, secs};
+use crate::harness::{World, secs};
 
 const DUPLICATE: &str = "multiple agents host a store";
 

@@ -1,10 +1,10 @@
 //! Agents share the store in the memory of a `-dev` agent.
 
 use serde_json::{Value, json};
+use tidings_agent_daemon::agent::signals::AgentSignal::Interrupt;
 
 use super::{HOST, cluster, has_status, logs, reads_the_key};
-use crate::daemon::signals::AgentSignal::Interrupt;
-use crate::simulation::harness::{World, secs};
+use crate::harness::{World, secs};
 
 /// Simulated hosts are not on loopback, so they need the setting.
 fn dev() -> Value {

@@ -1,11 +1,11 @@
 //! Requests through an agent without a store, and the sessions of such agents.
 
 use serde_json::{Value, json};
+use tidings_agent_daemon::agent::signals::AgentSignal;
 
 use super::{HOST, OTHER, cluster, cluster_with, has_status, logs, reads_the_key};
-use crate::daemon::signals::AgentSignal;
-use crate::simulation::harness::http::{Pending, Reply};
-use crate::simulation::harness::{World, millis, secs};
+use crate::harness::http::{Pending, Reply};
+use crate::harness::{World, millis, secs};
 
 #[track_caller]
 fn assert_unavailable(world: &mut World, requests: impl IntoIterator<Item = Pending>) {

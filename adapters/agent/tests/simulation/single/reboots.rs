@@ -3,10 +3,10 @@
 use std::fs;
 
 use serde_json::json;
+use tidings_agent_daemon::agent::signals::AgentSignal::{Interrupt, Terminate};
 
 use super::{HOST, OTHER, cluster, has_status, logs, reads_the_key};
-use crate::daemon::signals::AgentSignal::{Interrupt, Terminate};
-use crate::simulation::harness::{World, secs};
+use crate::harness::{World, secs};
 
 /// Waits until a read fails with this message. No read may claim that the key or the store does not exist.
 #[track_caller]

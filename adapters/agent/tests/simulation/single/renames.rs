@@ -3,10 +3,10 @@
 use std::fs;
 
 use serde_json::json;
+use tidings_agent_daemon::agent::signals::AgentSignal::{Interrupt, Terminate};
 
 use super::{HOST, OTHER, cluster, reads_the_key};
-use crate::daemon::signals::AgentSignal::{Interrupt, Terminate};
-use crate::simulation::harness::{World, secs};
+use crate::harness::{World, secs};
 
 /// Adds a store host with a copy of these files of a stopped one, or of all its files.
 fn copy_host(world: &mut World, from: usize, name: &str, only: Option<&[&str]>) -> usize {

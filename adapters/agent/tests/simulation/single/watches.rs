@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use serde_json::json;
+use tidings_agent_daemon::agent::signals::AgentSignal;
 
 use super::{HOST, OTHER, cluster, cluster_with, reads_the_key};
-use crate::daemon::signals::AgentSignal;
-use crate::simulation::harness::http::{Pending, Reply};
-use crate::simulation::harness::{World, millis, secs};
+use crate::harness::http::{Pending, Reply};
+use crate::harness::{World, millis, secs};
 
 fn watch(world: &World, key: impl std::fmt::Display, index: u64) -> Pending {
     world.watch(OTHER, &format!("/v1/kv/{key}?raw&index={index}&wait=60s"))

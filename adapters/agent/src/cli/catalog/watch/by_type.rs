@@ -4,20 +4,20 @@ use std::ffi::{OsStr, OsString};
 
 use clap::Args;
 use http::Method;
+use tidings_agent_command::connection::web::{BLOCKING_TIMEOUT, HttpClient, RequestError};
+use tidings_agent_command::flags::Switch as _;
+use tidings_agent_command::signals::Signals;
+use tidings_agent_command::terminal::{Context as _, Failure, Terminal};
+use tidings_agent_config::handlers::query::{Change, Cursor, Parameters, Query};
+use tidings_agent_config::handlers::watch::shell;
+use tidings_agent_member::handlers::watch::{INDEX_VARIABLE, PAUSE};
+use tidings_agent_runtime::util::go;
+use tidings_agent_runtime::util::quote::EscapedText;
+use tidings_agent_web::indented;
 use tokio::time::sleep;
 
 use super::command::{self, Run};
 use super::source::RETRY;
-use crate::cli::connection::web::{BLOCKING_TIMEOUT, HttpClient, RequestError};
-use crate::cli::flags::Switch as _;
-use crate::cli::signals::Signals;
-use crate::cli::terminal::{Context as _, Failure, Terminal};
-use crate::config::handlers::query::{Change, Cursor, Parameters, Query};
-use crate::config::handlers::watch::shell;
-use crate::handlers::watch::{INDEX_VARIABLE, PAUSE};
-use crate::util::go;
-use crate::util::quote::EscapedText;
-use crate::web::indented;
 
 #[derive(Debug, Args)]
 pub(super) struct TypeFlags {

@@ -7,16 +7,17 @@ use std::time::Duration;
 
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
+use tidings_agent_command::signals::Signals;
+use tidings_agent_command::terminal::{Failure, Terminal};
+use tidings_agent_runtime::task;
+use tidings_agent_runtime::util::child_process;
+use tidings_agent_runtime::util::errors::not_started;
+use tidings_agent_runtime::util::quote::EscapedText;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
 use crate::cli::locks::child;
-use crate::cli::signals::Signals;
-use crate::cli::terminal::{Failure, Terminal};
-use crate::util::errors::not_started;
-use crate::util::quote::EscapedText;
-use crate::util::{child_process, task};
 
 /// Time between SIGTERM and SIGKILL for the command.
 const GRACE: Duration = Duration::from_secs(5);

@@ -48,9 +48,9 @@ pub(super) fn lines(known: &[HealthEntry], found: &[HealthEntry]) -> Vec<String>
 #[cfg(test)]
 mod tests {
     use serde_json::json;
+    use tidings_agent_command::connection::web::typed;
 
     use super::*;
-    use crate::cli::connection::web::typed;
 
     #[test]
     fn an_instance_that_moves_to_another_agent_stays() {

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::Value;
+use tidings_agent_command::connection::web::{RequestError, part, typed};
+use tidings_agent_command::terminal::Failure;
 use tidings_client::consul::KvEntry;
 
-use crate::cli::connection::web::{RequestError, part, typed};
 use crate::cli::store::in_path;
-use crate::cli::terminal::Failure;
 
 /// The keys to watch.
 pub(super) enum Keys {

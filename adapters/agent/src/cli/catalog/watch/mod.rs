@@ -9,19 +9,19 @@ mod source;
 use std::ffi::OsString;
 
 use clap::Parser;
+use tidings_agent_command::connection::web::{DatacenterFlag, HttpFlags};
+use tidings_agent_command::flags::{self, FlagStyle, Order};
+use tidings_agent_command::format::Format;
+use tidings_agent_command::interrupt::Interrupt;
+use tidings_agent_command::signals::Signals;
+use tidings_agent_command::terminal::{Failure, Terminal};
+use tidings_agent_runtime::util::quote::EscapedText;
 
 use self::by_type::TypeFlags;
 use self::command::Run;
 use self::keys::Keys;
 use self::source::{Source, State};
 use super::discovery::{StoreFlag, all_instances};
-use crate::cli::connection::web::{DatacenterFlag, HttpFlags};
-use crate::cli::flags::{self, FlagStyle, Order};
-use crate::cli::format::Format;
-use crate::cli::interrupt::Interrupt;
-use crate::cli::signals::Signals;
-use crate::cli::terminal::{Failure, Terminal};
-use crate::util::quote::EscapedText;
 
 #[derive(Debug, Parser)]
 #[command(
@@ -68,7 +68,8 @@ pub(crate) fn flag_style(words: &[OsString]) -> FlagStyle {
     if key.is_some() || prefix.is_some() || by_type.has_type() {
         return FlagStyle::Verbatim;
     }
-    let is_flag = |word: &str| word.starts_with(|c| c == '-' || crate::util::text::meant(c).is_some());
+    let is_flag =
+        |word: &str| word.starts_with(|c| c == '-' || tidings_agent_runtime::util::text::meant(c).is_some());
     match name_and_command(&words) {
         Some((name, [program, ..])) if !is_flag(name) && !is_flag(&program.to_string_lossy()) => {
             FlagStyle::Verbatim

@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use serde_json::Value;
+use tidings_agent_command::connection::web::{HttpClient, RequestError, part, typed};
+use tidings_agent_command::terminal::{Failure, Terminal};
+use tidings_agent_runtime::util::quote::EscapedText;
 use tidings_client::consul::HealthEntry;
 use tidings_client::discovery::{self, Event};
 
 use super::instances;
 use super::keys::{self, Entries, Keys};
 use crate::cli::catalog::discovery::health_entries;
-use crate::cli::connection::web::{HttpClient, RequestError, part, typed};
-use crate::cli::terminal::{Failure, Terminal};
-use crate::util::quote::EscapedText;
 
 /// Pause before retrying an unavailable agent.
 pub(super) const RETRY: Duration = Duration::from_secs(1);

@@ -4,12 +4,12 @@ use std::net::{IpAddr, SocketAddr, UdpSocket};
 
 use serde::Deserialize;
 use serde::de::IgnoredAny;
+use tidings_agent_api::control_api::examine::finding::Finding;
 use tokio::net::lookup_host;
 
 use super::checklist::Outcome;
 use crate::cli::migrate::agents::{Agents, Config};
 use crate::cli::migrate::api::{Api, ApiError, nullable};
-use crate::operations::examine::finding::Finding;
 
 /// Findings that are no reason to keep Consul, which shares the same disks, links and recursors.
 const HARMLESS: [&str; 4] = ["store-slow-disk", "store-slow-link", "store-diverged-copy", "recursor"];

@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use http::{Method, StatusCode};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
+use tidings_agent_access::Resource;
+use tidings_agent_api::control_api::store_status::{StoreKind, StoreStatus};
 
 use super::agent::Description;
 use super::checklist::Outcome;
-use crate::access::Resource;
 use crate::cli::migrate::agents::Agents;
 use crate::cli::migrate::api::{Api, ApiError, System, nullable};
-use crate::operations::store_status::{StoreKind, StoreStatus};
 
 const HEALTH: &str = "operator/autopilot/health";
 

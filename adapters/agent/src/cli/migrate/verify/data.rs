@@ -2,15 +2,16 @@
 
 use std::collections::BTreeSet;
 
+use tidings_agent_catalog::SERF_HEALTH;
+use tidings_agent_command::terminal::Terminal;
+
 use super::checklist::{Checklist, Outcome, Subject};
-use crate::catalog::SERF_HEALTH;
 use crate::cli::migrate::agents::Agents;
 use crate::cli::migrate::api::{ApiError, System};
 use crate::cli::migrate::catalog::{CatalogNode, SEVERAL_PORTS, read_nodes, read_queries};
 use crate::cli::migrate::instance::{Check, Instance, worst};
 use crate::cli::migrate::key_state::KeyState;
 use crate::cli::migrate::report::Report;
-use crate::cli::terminal::Terminal;
 
 /// The lowercase names on which the catalogs agree. Looking up the others would only repeat a known problem.
 #[derive(Default)]

@@ -2,12 +2,13 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
+use tidings_agent_dns::probe::{Probe, ProbeResult};
+
 use super::agent::Description;
 use super::checklist::Outcome;
 use super::data::Names;
 use crate::cli::migrate::api::System;
 use crate::cli::migrate::report::some_of;
-use crate::dns::probe::{Probe, ProbeResult};
 
 /// Counts are compared only up to this number, because the agents may truncate a long response differently.
 const RECORDS_MAX: u16 = 100;

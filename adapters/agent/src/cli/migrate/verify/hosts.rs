@@ -10,16 +10,16 @@ use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
 use http::StatusCode;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use tidings_agent_access::sha256;
+use tidings_agent_catalog::SERF_HEALTH;
+use tidings_agent_runtime::util::unix_time;
 use tidings_client::consul::KvEntry;
 
 use super::checklist::{Checklist, Outcome, Subject, is_not_offered};
-use crate::access::sha256;
-use crate::catalog::SERF_HEALTH;
 use crate::cli::migrate::agents::Agents;
 use crate::cli::migrate::api::{Api, ApiError, System, nullable};
 use crate::cli::migrate::key_state::{self, HOST_RECORDS};
 use crate::cli::store::decode_value;
-use crate::util::unix_time;
 
 /// Bounds how long a change that other hosts cannot see, such as a reload of Consul, goes unnoticed.
 const AGE_MAX: Duration = Duration::from_secs(3600);

@@ -12,6 +12,10 @@ mod tokens;
 use std::time::Duration;
 
 use clap::Parser;
+use tidings_agent_access::{Level, Resource};
+use tidings_agent_command::flags::Switch as _;
+use tidings_agent_command::terminal::{Failure, Terminal, no_words};
+use tidings_agent_runtime::util::duration;
 use tokio::time::{Instant, sleep};
 
 use self::agent::Description;
@@ -23,11 +27,7 @@ use super::api::ApiError;
 use super::key_state::{KeyState, RECORDS, Selection};
 use super::report::Report;
 use super::tenancy;
-use crate::access::{Level, Resource};
-use crate::cli::flags::Switch as _;
 use crate::cli::kv;
-use crate::cli::terminal::{Failure, Terminal, no_words};
-use crate::util::duration;
 
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The delay after a round that compared tokens. They change only when an operator acts.

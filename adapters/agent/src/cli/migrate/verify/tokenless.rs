@@ -6,18 +6,18 @@ use http::{Method, StatusCode};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
+use tidings_agent_access::{Level, Resource, Rights, Rule};
+use tidings_agent_command::connection::web::Reply;
+use tidings_agent_command::terminal::{Failure, Terminal};
 use tidings_client::consul::Node;
 
 use super::checklist::Outcome;
 use super::data::Names;
-use crate::access::{Level, Resource, Rights, Rule};
-use crate::cli::connection::web::Reply;
 use crate::cli::migrate::acls::ANONYMOUS_ID;
 use crate::cli::migrate::agents::{AgentFlags, Agents, Credentials, rules_of};
 use crate::cli::migrate::api::{Api, ApiError, System};
 use crate::cli::migrate::consul_acl::Token;
 use crate::cli::migrate::report::some_of;
-use crate::cli::terminal::{Failure, Terminal};
 
 /// Routes whose status shows whether ACLs are enforced, and whether endpoints are blocked. None changes anything.
 const ROUTES: [&str; 4] =

@@ -2,14 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use tidings_agent_access::{ANONYMOUS, Rights};
+use tidings_agent_command::terminal::Terminal;
+use tidings_agent_runtime::util::uuid;
+
 use super::checklist::Outcome;
-use crate::access::{ANONYMOUS, Rights};
 use crate::cli::migrate::acls::{has_expired, read_acls, token_name};
 use crate::cli::migrate::agents::Agents;
 use crate::cli::migrate::api::ApiError;
 use crate::cli::migrate::consul_acl::{Directory, Token};
-use crate::cli::terminal::Terminal;
-use crate::util::uuid;
 
 /// Both systems must have ACLs.
 pub(super) async fn compare(agents: &Agents, terminal: &mut Terminal<'_>) -> Result<Outcome, ApiError> {

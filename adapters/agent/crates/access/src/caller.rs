@@ -1,0 +1,381 @@
+//! One client's permissions during one request (`adapters/agent/docs/access.md#errors`).
+//!
+//! `require…` and `sees…` do what the mode demands: with `enforce = false` they allow everything, and note for the log
+//! what they would have done. `may…` only look at the rules.
+
+use std::fmt;
+use std::net::IpAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use thiserror::Error;
+use tidings_agent_runtime::util::quote::EscapedText;
+
+use super::gate::{Gate, Verdict};
+use super::rights::Rights;
+use super::rules::{Level, Resource};
+use super::secret::{Credentials, Identity};
+use super::tokens::{ANONYMOUS, Token, Tokens};
+
+/// Characters of a client's text in a refusal or a line of the log.
+const SHOWN_MAX: usize = 256;
+
+/// The right that a route, an operation or a command needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Need {
+    /// No right, and the secret is not looked at.
+    Nothing,
+    /// On the agent's own node, if the resource has names.
+    Read(Resource),
+    Write(Resource),
+    /// On the name in the path or the command.
+    ReadNamed(Resource),
+    WriteNamed(Resource),
+    /// A list of these, from which the handler leaves out what the client may not read.
+    Sees(&'static [Resource]),
+    /// The handler authorizes what it has read from the request.
+    InHandler,
+}
+
+/// A refusal. Consul's clients search for `Permission denied`, and for the exact body `ACL not found`.
+#[derive(Clone, Debug, Error, PartialEq, Eq)]
+pub enum Denied {
+    #[error("ACL not found")]
+    Unknown,
+    #[error("ACL not found: too many invalid tokens from this address; try again in a second")]
+    Guessing,
+    #[error("Permission denied: {0}")]
+    Lacks(String),
+}
+
+impl From<Denied> for String {
+    fn from(denied: Denied) -> String {
+        denied.to_string()
+    }
+}
+
+/// The client of a request. Clones share what was refused and left out. The default may do nothing.
+#[derive(Clone, Default)]
+pub struct Caller {
+    gate: Option<Gate>,
+    credentials: Credentials,
+    /// `None`: the agent has no rules.
+    authorization: Option<Arc<Authorization>>,
+}
+
+struct Authorization {
+    token: Arc<Token>,
+    generation: u64,
+    enforce: bool,
+    /// Why the secret does not count, for the log.
+    invalid: Option<String>,
+    /// The first right that was lacking.
+    lacking: OnceLock<String>,
+    is_filtered: AtomicBool,
+    /// A resource of which the client has listed things, and may see none.
+    blind_to: OnceLock<Resource>,
+}
+
+impl fmt::Debug for Caller {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Caller({:?})", self.authorization.as_ref().map(|it| &it.token.spec.name))
+    }
+}
+
+impl Caller {
+    pub(super) fn new(gate: Gate, credentials: Credentials, current: Option<(Arc<Tokens>, u64)>) -> Caller {
+        let authorization = current.map(|(tokens, generation)| {
+            let has_secret = matches!(credentials.identity, Identity::Proof(_));
+            let (token, invalid) = match tokens.find(credentials.identity) {
+                Some(token) if !token.has_expired() => (token, None),
+                Some(token) => {
+                    (&tokens.nobody, has_secret.then(|| format!("expired token {}", token.spec.name)))
+                }
+                None => (&tokens.nobody, Some("an unknown token".to_owned())),
+            };
+            Arc::new(Authorization {
+                token: Arc::clone(token),
+                generation,
+                enforce: tokens.enforce,
+                invalid,
+                lacking: OnceLock::new(),
+                is_filtered: AtomicBool::new(false),
+                blind_to: OnceLock::new(),
+            })
+        });
+        Caller { gate: Some(gate), credentials, authorization }
+    }
+
+    /// For a stream, before each record: takes over the rules in force, and returns whether they still allow it.
+    pub fn keeps(&mut self, right: impl FnOnce(&Caller) -> Result<(), Denied>) -> bool {
+        let Some(gate) = self.gate.as_ref().filter(|_| self.is_outdated()) else { return true };
+        *self = gate.identify(self.credentials);
+        right(self).is_ok()
+    }
+
+    /// Whether the rules have changed, or the token has expired, since the client was identified.
+    pub fn is_outdated(&self) -> bool {
+        let generation = self.authorization.as_ref().map_or(0, |it| it.generation);
+        self.gate.as_ref().is_some_and(|gate| gate.generation() != generation)
+            || self.authorization.as_ref().is_some_and(|it| it.token.has_expired())
+    }
+
+    /// The client's token; `None`: there are no rules, or its secret is not valid.
+    pub fn token(&self) -> Option<&Token> {
+        self.authorization.as_ref().filter(|it| it.invalid.is_none()).map(|it| &*it.token)
+    }
+
+    /// Whether the client has proved who it is, by a secret or a certificate.
+    pub fn is_authenticated(&self) -> bool {
+        self.token()
+            .is_some_and(|token| token.spec.name != ANONYMOUS && self.credentials.identity != Identity::Dns)
+    }
+
+    /// The address that the request came from.
+    pub fn address(&self) -> Option<IpAddr> {
+        self.credentials.from.map(|from| from.to_canonical())
+    }
+
+    /// Whether anything can be refused or left out.
+    pub fn is_enforced(&self) -> bool {
+        self.authorization.as_ref().map_or(self.gate.is_none(), |it| it.enforce)
+    }
+
+    /// Equal for two clients only if they have the same rights, also across reloads.
+    pub fn rights_id(&self) -> (u64, usize) {
+        self.authorization.as_ref().map_or((0, 0), |it| (it.generation, it.token.rights_number))
+    }
+
+    fn has(&self, right: impl FnOnce(&Rights) -> bool) -> bool {
+        self.authorization.as_ref().map_or(self.gate.is_some(), |it| right(&it.token.rights))
+    }
+
+    pub fn may(&self, level: Level, resource: Resource, name: impl AsRef<[u8]>) -> bool {
+        self.has(|rights| rights.allows(level, resource, name.as_ref()))
+    }
+
+    /// Whether every name with this prefix is allowed.
+    pub fn may_all(&self, level: Level, resource: Resource, prefix: impl AsRef<[u8]>) -> bool {
+        self.has(|rights| rights.allows_all(level, resource, prefix.as_ref()))
+    }
+
+    /// Whether some name with this prefix is allowed.
+    pub fn may_any(&self, level: Level, resource: Resource, prefix: impl AsRef<[u8]>) -> bool {
+        self.has(|rights| rights.allows_any(level, resource, prefix.as_ref()))
+    }
+
+    /// Authorizes the secret, and what a row of a table demands. `name` is for [`Need::ReadNamed`] and its like.
+    ///
+    /// # Errors
+    /// The secret is not valid, or the right is lacking.
+    pub fn check(&self, need: Need, name: &str) -> Result<(), Denied> {
+        if need != Need::Nothing && self.is_rejected() {
+            let is_guessing = self.gate.as_ref().is_some_and(|gate| gate.is_guessing(self.credentials.from));
+            return Err(if is_guessing { Denied::Guessing } else { Denied::Unknown });
+        }
+        let node = self.gate.as_ref().map_or("", Gate::node);
+        match need {
+            Need::Nothing | Need::InHandler => Ok(()),
+            Need::Read(resource) => self.require(Level::Read, resource, node),
+            Need::Write(resource) => self.require(Level::Write, resource, node),
+            Need::ReadNamed(resource) => self.require(Level::Read, resource, name),
+            Need::WriteNamed(resource) => self.require(Level::Write, resource, name),
+            Need::Sees(resources) => {
+                resources.iter().for_each(|resource| self.on_list(*resource));
+                Ok(())
+            }
+        }
+    }
+
+    /// As [`check`](Self::check), for interfaces without headers: they refuse a list that the rules would always empty.
+    ///
+    /// # Errors
+    /// The secret is not valid, or the right is lacking.
+    pub fn check_command(&self, need: Need, name: &str) -> Result<(), Denied> {
+        self.check(need, name)?;
+        let Need::Sees(resources) = need else { return Ok(()) };
+        match resources.iter().find(|resource| !self.may_any(Level::Read, **resource, "")) {
+            Some(resource) => self.refuse(format_args!("{0}:read on any {0}", resource.as_str())),
+            None => Ok(()),
+        }
+    }
+
+    /// # Errors
+    /// The client lacks this right.
+    pub fn require(&self, level: Level, resource: Resource, name: impl AsRef<[u8]>) -> Result<(), Denied> {
+        let (kind, word) = (resource.as_str(), level.as_str());
+        match self.may(level, resource, &name) {
+            true => Ok(()),
+            false if resource.has_names() => {
+                // A handler may have taken the spelling from the catalog, which would show that the name exists.
+                let name = if resource.ignores_case() { shown(name).to_lowercase() } else { shown(name) };
+                self.refuse(format_args!("{kind}:{word} on {name:?}"))
+            }
+            false => self.refuse(format_args!("{kind}:{word}")),
+        }
+    }
+
+    /// # Errors
+    /// The client lacks this right on some name with this prefix.
+    pub fn require_all(
+        &self,
+        level: Level,
+        resource: Resource,
+        prefix: impl AsRef<[u8]>,
+    ) -> Result<(), Denied> {
+        if self.may_all(level, resource, &prefix) {
+            return Ok(());
+        }
+        let (kind, word) = (resource.as_str(), level.as_str());
+        self.refuse(format_args!("{kind}:{word} on prefix {:?}", shown(prefix)))
+    }
+
+    /// Authorizes a thing that the client has named by its ID; `name` is `None` if there is no such thing. A refusal shows
+    /// neither a name that the client may not read, nor whether the thing exists.
+    ///
+    /// # Errors
+    /// The client lacks the right on this name or, without a name, on all.
+    pub fn require_by_id(
+        &self,
+        level: Level,
+        resource: Resource,
+        name: Option<&str>,
+        id: &str,
+    ) -> Result<(), Denied> {
+        match name {
+            Some(name) if self.may(Level::Read, resource, name) => self.require(level, resource, name),
+            None if self.may_any(level, resource, "") => Ok(()),
+            _ => self.refuse_id(level, id),
+        }
+    }
+
+    /// Refuses access to what has this ID, in words that are the same whatever it is.
+    ///
+    /// # Errors
+    /// The refusal.
+    pub fn refuse_id(&self, level: Level, id: &str) -> Result<(), Denied> {
+        self.refuse(format_args!("permission to {} the resource with ID {:?}", level.as_str(), shown(id)))
+    }
+
+    /// Refuses for lack of a right, unless the rules are on trial.
+    ///
+    /// # Errors
+    /// The refusal.
+    pub fn refuse(&self, lacking: fmt::Arguments<'_>) -> Result<(), Denied> {
+        if let Some(authorization) = &self.authorization {
+            authorization.lacking.get_or_init(|| lacking.to_string());
+        }
+        if self.is_enforced() {
+            let agent =
+                self.gate.as_ref().map(|gate| format!(" at agent {:?}", gate.node())).unwrap_or_default();
+            Err(Denied::Lacks(format!("{} lacks {lacking}{agent}", self.subject())))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Whether a right was refused during this request.
+    pub fn was_refused(&self) -> bool {
+        self.authorization.as_ref().is_some_and(|it| it.enforce && it.lacking.get().is_some())
+    }
+
+    /// Whether the client's secret is unknown or expired, so that its request is refused.
+    pub fn is_rejected(&self) -> bool {
+        self.authorization.as_ref().is_some_and(|it| it.enforce && it.invalid.is_some())
+    }
+
+    fn subject(&self) -> String {
+        match self.token().map(|token| &*token.spec.name) {
+            None | Some(ANONYMOUS) => "no token provided, and the anonymous token".to_owned(),
+            Some(name) => format!("token {name:?}"),
+        }
+    }
+
+    /// Whether a list may show this name. Call it before the client's own filters, which could else probe hidden entries.
+    pub fn sees(&self, resource: Resource, name: impl AsRef<[u8]>) -> bool {
+        self.may(Level::Read, resource, name) || !self.hide()
+    }
+
+    /// Whether a list may show a member of the WAN pool, which is named `node.datacenter`.
+    pub fn sees_gateway(&self, name: &str) -> bool {
+        self.sees(Resource::Node, name.rsplit_once('.').map_or(name, |(node, _)| node))
+    }
+
+    /// Whether a list may show an instance or a check on a node. `service` is empty for a check of the node itself.
+    pub fn sees_on(&self, node: &str, service: &str) -> bool {
+        self.sees(Resource::Node, node) && (service.is_empty() || self.sees(Resource::Service, service))
+    }
+
+    /// Notes that the rules hide something, and returns whether to leave it out.
+    pub fn hide(&self) -> bool {
+        if let Some(authorization) = &self.authorization {
+            authorization.is_filtered.store(true, Ordering::Relaxed);
+        }
+        self.is_enforced()
+    }
+
+    /// Whether the rules have hidden something since the last call.
+    pub fn take_filtered(&self) -> bool {
+        self.authorization.as_ref().is_some_and(|it| it.is_filtered.swap(false, Ordering::Relaxed))
+    }
+
+    /// Notes that the response lists things of this kind, for [`warning`](Self::warning).
+    pub fn on_list(&self, resource: Resource) {
+        if let Some(authorization) =
+            self.authorization.as_ref().filter(|_| !self.may_any(Level::Read, resource, ""))
+        {
+            authorization.blind_to.get_or_init(|| resource);
+        }
+    }
+
+    /// Why a list is empty, if the rules alone are the reason.
+    pub fn warning(&self) -> Option<String> {
+        let kind = self.authorization.as_ref().filter(|it| it.enforce)?.blind_to.get()?.as_str();
+        Some(format!("{} cannot see any {kind}: listing requires {kind}:read", self.subject()))
+    }
+
+    /// Counts a request and logs it: `WHAT by TOKEN from ADDRESS VIA: OUTCOME`. `what` must not have secrets.
+    pub fn record(
+        &self,
+        what: fmt::Arguments<'_>,
+        via: fmt::Arguments<'_>,
+        is_change: bool,
+        outcome: &dyn fmt::Display,
+    ) {
+        let (Some(gate), Some(it)) = (&self.gate, &self.authorization) else { return };
+        let refused = if it.enforce { "refused" } else { "would be refused" };
+        let is_filtered = it.is_filtered.load(Ordering::Relaxed) || it.blind_to.get().is_some();
+        let (verdict, remark) = match (&it.invalid, it.lacking.get()) {
+            (Some(_), _) => (Verdict::Unknown, Some(refused.to_owned())),
+            (None, Some(lacking)) => (Verdict::Refused, Some(format!("{refused}, lacks {lacking}"))),
+            _ if is_filtered && !it.enforce => (Verdict::Refused, Some("would be filtered".to_owned())),
+            _ => (Verdict::Allowed, None),
+        };
+        let verdict = if it.enforce || remark.is_none() { verdict } else { Verdict::WouldRefuse };
+        let name = it.invalid.as_ref().unwrap_or(&it.token.spec.name);
+        let (what, via, from) = (Printable(what), Printable(via), FromAddress(self.credentials));
+        let outcome = remark.as_ref().map_or(outcome, |remark| remark as &dyn fmt::Display);
+        gate.record(verdict, is_change, format_args!("{what} by {name}{from}{via}: {outcome}"));
+    }
+}
+
+fn shown(name: impl AsRef<[u8]>) -> String {
+    String::from_utf8_lossy(name.as_ref()).chars().take(SHOWN_MAX).collect()
+}
+
+/// A client's text, cut and escaped only if the line is written.
+struct Printable<'a>(fmt::Arguments<'a>);
+
+impl fmt::Display for Printable<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", EscapedText(&shown(self.0.to_string())))
+    }
+}
+
+struct FromAddress(Credentials);
+
+impl fmt::Display for FromAddress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.from.map_or(Ok(()), |from| write!(f, " from {}", from.to_canonical()))
+    }
+}

@@ -1,0 +1,269 @@
+//! An agent's current tokens, and their audit log (`adapters/agent/docs/access.md#log-and-metrics`).
+
+use std::collections::HashMap;
+use std::fmt;
+use std::net::IpAddr;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use tidings_agent_runtime::log::{Level, Log, RateLimitedLog};
+use tidings_agent_runtime::util::mutex::lock;
+use tokio::time::Instant;
+
+use super::caller::Caller;
+use super::secret::{Credentials, Identity, Proof};
+use super::tokens::Tokens;
+
+/// Unknown secrets from one address in [`GUESS_WINDOW`].
+const GUESSES_MAX: u32 = 10;
+const GUESS_WINDOW: Duration = Duration::from_secs(1);
+/// Addresses that are counted in one window. Further ones are over the limit.
+const GUESSERS_MAX: usize = 4096;
+
+/// How far access control is on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mode {
+    /// There is no `access` block.
+    Off,
+    /// `enforce = false`
+    Trial,
+    Enforced,
+}
+
+impl Mode {
+    pub(super) const fn of(tokens: Option<&Tokens>) -> Mode {
+        match tokens {
+            None => Mode::Off,
+            Some(tokens) if tokens.enforce => Mode::Enforced,
+            Some(_) => Mode::Trial,
+        }
+    }
+}
+
+/// How a request has ended, for the counters and the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Verdict {
+    Allowed,
+    Refused,
+    Unknown,
+    WouldRefuse,
+}
+
+/// An agent's access control. Clones share it.
+#[derive(Clone)]
+pub struct Gate(Arc<Inner>);
+
+struct Inner {
+    node: String,
+    /// The tokens, and how many were installed up to them.
+    current: Mutex<Option<(Arc<Tokens>, u64)>>,
+    /// The names in `http_hosts`.
+    hosts: Mutex<Vec<String>>,
+    default_token: Mutex<Option<Proof>>,
+    is_gossip_encrypted: AtomicBool,
+    log: Log,
+    refusals: RateLimitedLog,
+    /// By [`Verdict`].
+    counts: [AtomicU64; 4],
+    guesses: Mutex<(Instant, HashMap<Option<IpAddr>, u32>)>,
+}
+
+impl Gate {
+    /// The gate of the agent with this name. It allows everything until tokens are installed.
+    pub fn new(node: &str, log: Log) -> Gate {
+        Gate(Arc::new(Inner {
+            node: node.to_owned(),
+            current: Mutex::default(),
+            hosts: Mutex::default(),
+            default_token: Mutex::default(),
+            is_gossip_encrypted: AtomicBool::new(false),
+            refusals: RateLimitedLog::new(log.clone(), "access", "refusals"),
+            log,
+            counts: Default::default(),
+            guesses: Mutex::new((Instant::now(), HashMap::new())),
+        }))
+    }
+
+    /// Puts tokens in force, also for blocking queries and streams that are under way.
+    pub fn install(&self, tokens: Arc<Tokens>) {
+        let mut current = lock(&self.0.current);
+        let generation = current.as_ref().map_or(0, |(_, generation)| *generation) + 1;
+        *current = Some((tokens, generation));
+    }
+
+    pub fn tokens(&self) -> Option<Arc<Tokens>> {
+        lock(&self.0.current).as_ref().map(|(tokens, _)| Arc::clone(tokens))
+    }
+
+    pub(super) fn generation(&self) -> u64 {
+        lock(&self.0.current).as_ref().map_or(0, |(_, generation)| *generation)
+    }
+
+    pub fn mode(&self) -> Mode {
+        Mode::of(lock(&self.0.current).as_ref().map(|(tokens, _)| &**tokens))
+    }
+
+    /// The agent's log.
+    pub fn log(&self) -> &Log {
+        &self.0.log
+    }
+
+    pub(super) fn node(&self) -> &str {
+        &self.0.node
+    }
+
+    /// Finds a client's token. An unknown secret gives a caller without rights, which [`Caller::check`] refuses.
+    pub fn identify(&self, credentials: Credentials) -> Caller {
+        let current = lock(&self.0.current).clone();
+        Caller::new(self.clone(), credentials, current)
+    }
+
+    /// Whether a client has shown the secret of a token in force.
+    pub fn is_valid(&self, identity: Identity) -> bool {
+        let is_valid = |tokens: Arc<Tokens>| tokens.find(identity).is_some_and(|token| !token.has_expired());
+        matches!(identity, Identity::Proof(_)) && self.tokens().is_some_and(is_valid)
+    }
+
+    pub fn set_default_token(&self, proof: Option<Proof>) {
+        *lock(&self.0.default_token) = proof;
+    }
+
+    /// Gives `default_token` to a client of this agent that has no token. Never use it for a forwarded request: the anonymous
+    /// clients of other hosts would get this host's permissions.
+    pub fn or_default_token(&self, credentials: Credentials) -> Credentials {
+        let Some(proof) = *lock(&self.0.default_token) else { return credentials };
+        match self.tokens() {
+            Some(tokens) if tokens.is_anonymous(credentials.identity) => {
+                Credentials { identity: Identity::Proof(proof), ..credentials }
+            }
+            _ => credentials,
+        }
+    }
+
+    pub fn set_hosts(&self, hosts: Vec<String>) {
+        *lock(&self.0.hosts) = hosts;
+    }
+
+    /// Whether a web page from this host may change things without a token. Another site can point its own name at
+    /// this agent, but none of these.
+    pub fn is_own_host(&self, host: &str) -> bool {
+        let is_it = |name: &str| name.eq_ignore_ascii_case(host);
+        host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
+            || is_it("localhost")
+            || is_it(&self.0.node)
+            || lock(&self.0.hosts).iter().any(|name| is_it(name))
+    }
+
+    pub fn set_gossip_encrypted(&self, is_encrypted: bool) {
+        self.0.is_gossip_encrypted.store(is_encrypted, Ordering::Relaxed);
+    }
+
+    /// Whether a proof may be sent to the member at this address.
+    pub fn is_private(&self, member: IpAddr) -> bool {
+        self.0.is_gossip_encrypted.load(Ordering::Relaxed) || member.to_canonical().is_loopback()
+    }
+
+    /// Counts an unknown secret, and returns whether its address is over the limit.
+    pub(super) fn is_guessing(&self, from: Option<IpAddr>) -> bool {
+        let (start, counts) = &mut *lock(&self.0.guesses);
+        if start.elapsed() >= GUESS_WINDOW {
+            (*start, *counts) = (Instant::now(), HashMap::new());
+        }
+        if counts.len() >= GUESSERS_MAX && !counts.contains_key(&from) {
+            return true;
+        }
+        let count = counts.entry(from).or_default();
+        *count = count.saturating_add(1);
+        *count > GUESSES_MAX
+    }
+
+    pub(super) fn record(&self, verdict: Verdict, is_change: bool, line: fmt::Arguments<'_>) {
+        self.0.counts[verdict as usize].fetch_add(1, Ordering::Relaxed);
+        match verdict {
+            Verdict::Allowed if is_change => self.0.log.info("access", line),
+            Verdict::Allowed if self.0.log.shows(Level::Debug) => self.0.log.debug("access", line),
+            Verdict::Allowed => {}
+            // It has taken place, so the limit on refusals must not drop it.
+            Verdict::WouldRefuse if is_change => self.0.log.warn("access", line),
+            _ => self.0.refusals.write(Level::Warn, line),
+        }
+    }
+
+    /// The counters by name; none without rules.
+    pub fn counters(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        let names = ["access.allowed", "access.refused", "access.unknown", "access.would_refuse"];
+        let counts = self.0.counts.iter().map(|count| count.load(Ordering::Relaxed));
+        names.into_iter().zip(counts).take(if self.mode() == Mode::Off { 0 } else { names.len() })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::hint::black_box;
+
+    use super::super::{Level as Access, Proof, ProofCache, Resource, Rule, TokenSpec};
+    use super::*;
+
+    fn gate() -> Gate {
+        Gate::new("web-1", Log::new(Level::Info, None))
+    }
+
+    #[test]
+    fn unknown_secrets_are_limited_by_address_and_second() {
+        let gate = gate();
+        let (one, other) = (Some([10, 0, 0, 1].into()), Some([10, 0, 0, 2].into()));
+        // A window that does not end during the test.
+        lock(&gate.0.guesses).0 = Instant::now() + Duration::from_secs(3600);
+        assert_eq!((0..25).filter(|_| !gate.is_guessing(one)).count(), 10);
+        assert!(!gate.is_guessing(other));
+        (0..10_000u32).for_each(|n| _ = gate.is_guessing(Some(n.to_be_bytes().into())));
+        assert_eq!(lock(&gate.0.guesses).1.len(), GUESSERS_MAX);
+        lock(&gate.0.guesses).0 = Instant::now() - GUESS_WINDOW;
+        assert!(!gate.is_guessing(one));
+    }
+
+    #[test]
+    fn a_proof_goes_encrypted_or_over_the_loopback() {
+        let gate = gate();
+        assert!(gate.is_private([127, 0, 0, 2].into()) && !gate.is_private([192, 0, 2, 1].into()));
+        gate.set_gossip_encrypted(true);
+        assert!(gate.is_private([192, 0, 2, 1].into()));
+    }
+
+    /// `cargo test --release -p tidings-agent-access an_authorization -- --ignored --nocapture`
+    #[test]
+    #[ignore = "a measurement, for an optimised build"]
+    fn an_authorization_takes_less_than_a_microsecond() {
+        let secret = "6f1c1a52-8d0e-4c7b-9a55-0b1f6e2d3c4a";
+        let rule = |n: usize| {
+            [Rule::exact, Rule::prefix][n % 2](Resource::Key, &format!("app/team-{n}/"), Access::Write)
+        };
+        let mut tokens = Tokens::default();
+        tokens.add_policy("many", (0..1000).map(rule).collect()).unwrap();
+        let (hashes, policies) = (vec![Proof::of(secret).hash()], vec!["many".to_owned()]);
+        tokens.add_token(TokenSpec { name: "ci".into(), hashes, policies, ..TokenSpec::default() }).unwrap();
+        let gate = gate();
+        gate.install(Arc::new(tokens));
+        let keys: Vec<String> = (0..500).map(|n| format!("app/team-{}/db", 2 * n + 1)).collect();
+        let connection = ProofCache::default();
+        let round = |proof_of: &dyn Fn(&str) -> Proof| {
+            let start = Instant::now();
+            for key in &keys {
+                let identity = Identity::Proof(proof_of(black_box(secret)));
+                let caller = gate.identify(Credentials { identity, from: None });
+                assert!(caller.require(Access::Write, Resource::Key, key).is_ok());
+            }
+            start.elapsed() / 500
+        };
+        let median = |proof_of: &dyn Fn(&str) -> Proof| {
+            let mut times: Vec<Duration> = (0..201).map(|_| round(proof_of)).collect();
+            times.sort();
+            times[100]
+        };
+        let first = median(&|secret| ProofCache::default().proof_of(secret));
+        let later = median(&|secret| connection.proof_of(secret));
+        println!("With 1,000 rules: {first:?} for a connection's first request, {later:?} for later ones");
+        assert!(later < Duration::from_micros(1));
+    }
+}

@@ -1,0 +1,41 @@
+//! Access control: who may do what (`adapters/agent/docs/access.md`).
+//!
+//! A server takes a client's [`Credentials`] to the agent's [`Gate`], and gets a [`Caller`]. It checks the [`Need`] of
+//! the route or command, and hands the caller to the handler, which authorizes the names that only it knows. At the end
+//! [`Caller::record`] counts and logs the request.
+//!
+//! | file | purpose |
+//! |---|---|
+//! | `rules` | rules, read from JSON and written as text |
+//! | `lint` | finds `deny` rules that probably miss their target |
+//! | `rights` | the decisions of a set of rules; pure |
+//! | `secret` | secrets, their proofs and hashes; what a client has shown |
+//! | `tokens` | the policies and tokens of a configuration |
+//! | `gate` | the tokens in force; counters, the log, and the limit on unknown secrets |
+//! | `caller` | the questions that handlers put about one request |
+//! | `digest` | the hash by which agents compare their ACLs |
+//!
+//! This crate is internal to the `tidings` agent, and has no stable API.
+#![forbid(unsafe_code)]
+#![allow(rustdoc::private_intra_doc_links)]
+
+mod caller;
+mod digest;
+mod gate;
+mod lint;
+mod rights;
+pub mod rules;
+mod secret;
+mod tokens;
+
+pub use self::caller::{Caller, Denied, Need};
+pub use self::digest::{RuleGroup, announce_rules, announced_mode, announces_rules, hosts_by_rules};
+pub use self::gate::{Gate, Mode};
+pub use self::lint::deny_mistake;
+pub use self::rights::Rights;
+pub use self::rules::{Level, Resource, Rule};
+pub use self::secret::{Credentials, Hash, Identity, Proof, ProofCache, SECRET_MAX, sha256};
+pub use self::tokens::{
+    ANONYMOUS, GLOBAL_MANAGEMENT, HTTP_TOKEN, LIFETIME_MAX, Token, TokenSpec, Tokens, WITHOUT_SECRET,
+    check_name, identity_rules,
+};

@@ -1,0 +1,207 @@
+//! What this agent has seen in the last hour (`adapters/agent/docs/http.md#overview`), in memory.
+//!
+//! Each kind of entry has bounds of its own, so that a flood of one kind never displaces another. Beside the entries
+//! it lists what has changed lately, so that a client need not read the complete catalog again.
+
+mod entry;
+mod queue;
+mod recorder;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use serde::Serialize;
+use tidings_agent_access::Caller;
+use tidings_agent_runtime::util::mutex::lock;
+use tidings_core::registry::record::Kind;
+use tidings_core::registry::service::Text;
+use tokio::sync::watch;
+
+use self::entry::Entry;
+pub(super) use self::entry::{check_state, member_state, prefix};
+use self::queue::{BoundedQueue, Stamp};
+pub(super) use self::recorder::record;
+
+const RETENTION: Duration = Duration::from_secs(3600);
+/// The kinds of entries, in the order of [`queue_of`], and how many of each are retained.
+const KINDS: [(&str, usize); 5] =
+    [("join", 1024), ("member", 2048), ("check", 2048), ("event", 512), ("query", 256)];
+/// Changes retained. A client that is further behind reads everything again.
+const CHANGES_MAX: usize = 4096;
+/// Bytes of text in each queue.
+const BYTES_MAX: usize = 256 << 10;
+
+const fn queue_of(entry: &Entry) -> usize {
+    match entry {
+        Entry::Join(_) => 0,
+        Entry::Member(_) => 1,
+        Entry::Check(_) => 2,
+        Entry::Event(_) => 3,
+        Entry::Query(_) => 4,
+    }
+}
+
+/// Names a node, or an instance or check on it, that was added, changed or removed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Change {
+    pub(super) node: Text,
+    pub(super) kind: Kind,
+    pub(super) id: Text,
+    /// The name of the service, which decides who may see it; empty for a node and its own checks.
+    pub(super) service: Text,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct DatedEntry {
+    index: u64,
+    time: u64,
+    #[serde(flatten)]
+    entry: Entry,
+}
+
+/// What was recorded after a client's index.
+pub(super) struct Update {
+    pub(super) index: u64,
+    /// `None`: they are not known, and `entries` has all that are retained.
+    pub(super) changes: Option<Vec<Change>>,
+    /// Oldest first.
+    pub(super) entries: Vec<DatedEntry>,
+    /// For each kind, the time after which no entry has been dropped.
+    pub(super) since: BTreeMap<&'static str, u64>,
+}
+
+impl Update {
+    /// Leaves out what a client may not see.
+    pub(super) fn retain_visible(&mut self, caller: &Caller) {
+        self.entries.retain_mut(|dated| dated.entry.redact(caller));
+        self.changes.iter_mut().for_each(|all| all.retain(|it| caller.sees_on(&it.node, &it.service)));
+    }
+}
+
+/// Clones share it.
+#[derive(Clone)]
+pub(super) struct History(Arc<Inner>);
+
+struct Inner {
+    queues: Mutex<Queues>,
+    /// Grows with each entry and change.
+    index: watch::Sender<u64>,
+}
+
+struct Queues {
+    entries: [BoundedQueue<Entry>; KINDS.len()],
+    changes: BoundedQueue<Change>,
+}
+
+impl History {
+    pub(super) fn new(now: u64) -> Self {
+        // Above all indexes of an earlier run, and still exact in JavaScript.
+        let start = Stamp { index: now.saturating_mul(1000).max(1), time: now };
+        let queues = Queues {
+            entries: KINDS.map(|(_, entries_max)| BoundedQueue::new(start, entries_max, BYTES_MAX)),
+            changes: BoundedQueue::new(start, CHANGES_MAX, BYTES_MAX),
+        };
+        History(Arc::new(Inner { queues: Mutex::new(queues), index: watch::Sender::new(start.index) }))
+    }
+
+    pub(super) fn index(&self) -> u64 {
+        *self.0.index.borrow()
+    }
+
+    /// Waits until the index differs from this one.
+    pub(super) async fn changed_from(&self, known: u64) {
+        let _ = self.0.index.subscribe().wait_for(|index| *index != known).await;
+    }
+
+    /// Call it with the queues locked, or a reader could get an index without its item.
+    fn next_stamp(&self, time: u64) -> Stamp {
+        self.0.index.send_modify(|index| *index += 1);
+        Stamp { index: self.index(), time }
+    }
+
+    fn add_entry(&self, now: u64, entry: Entry) {
+        let mut queues = lock(&self.0.queues);
+        queues.entries[queue_of(&entry)].push(self.next_stamp(now), entry.bytes(), entry);
+    }
+
+    fn add_change(&self, now: u64, change: Change) {
+        let mut queues = lock(&self.0.queues);
+        queues.changes.push(
+            self.next_stamp(now),
+            change.node.len() + change.id.len() + change.service.len(),
+            change,
+        );
+    }
+
+    /// What a client that has read up to `known` lacks.
+    pub(super) fn read(&self, now: u64, known: u64) -> Update {
+        let mut queues = lock(&self.0.queues);
+        let index = self.index();
+        let changes = (queues.changes.complete_after().index..=index)
+            .contains(&known)
+            .then(|| queues.changes.after(known).map(|(_, change)| change.clone()).collect::<Vec<_>>());
+        let after = if changes.is_some() { known } else { 0 };
+        let (mut entries, mut since) = (Vec::new(), BTreeMap::new());
+        for ((kind, _), queue) in KINDS.iter().zip(&mut queues.entries) {
+            queue.expire(now.saturating_sub(RETENTION.as_secs() * 1000));
+            since.insert(*kind, queue.complete_after().time);
+            let dated = |(Stamp { index, time }, entry): (Stamp, &Entry)| DatedEntry {
+                index,
+                time,
+                entry: entry.clone(),
+            };
+            entries.extend(queue.after(after).map(dated));
+        }
+        entries.sort_by_key(|entry| entry.index);
+        Update { index, changes, entries, since }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::entry::{MemberChange, Message};
+    use super::*;
+
+    const HOUR: u64 = 3_600_000;
+
+    #[test]
+    fn a_flood_of_events_and_joins_is_bounded_and_displaces_no_failure() {
+        let history = History::new(HOUR);
+        let failure = Entry::Member(MemberChange { to: Some("failed"), ..MemberChange::default() });
+        history.add_entry(HOUR + 1, failure.clone());
+        let (name, payload) = ("n".repeat(1000), "€".repeat(1000));
+        for n in 0..5000 {
+            history.add_entry(HOUR + 2 + n, Entry::Event(Message::new(&name, "", payload.as_bytes())));
+            let join = MemberChange { node: name.clone(), ..MemberChange::default() };
+            history.add_entry(HOUR + 2 + n, Entry::Join(join));
+        }
+        let update = history.read(2 * HOUR, 0);
+        assert_eq!(update.entries[0].entry, failure);
+        assert!(update.entries.iter().map(|it| it.entry.bytes()).sum::<usize>() <= 2 * BYTES_MAX);
+        assert_eq!((update.since["member"], update.since["event"]), (HOUR, HOUR + 5001 - 512));
+
+        let later = history.read(2 * HOUR + 2, 0);
+        assert!(later.entries.iter().all(|it| it.entry != failure));
+        assert_eq!(later.since["member"], HOUR + 2);
+    }
+
+    #[test]
+    fn changes_are_listed_only_if_none_is_missing() {
+        let history = History::new(HOUR);
+        let start = history.index();
+        for _ in 0..=CHANGES_MAX {
+            history.add_change(
+                HOUR,
+                Change { node: "a".into(), kind: Kind::Node, id: "".into(), service: "".into() },
+            );
+        }
+        let last = history.index();
+        for (known, expected) in
+            [(0, None), (start, None), (start + 1, Some(CHANGES_MAX)), (last, Some(0)), (last + 1, None)]
+        {
+            assert_eq!(history.read(HOUR, known).changes.map(|all| all.len()), expected, "{known}");
+        }
+    }
+}

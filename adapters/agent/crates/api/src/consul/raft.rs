@@ -1,0 +1,125 @@
+//! The `/v1/operator/...` endpoints with which monitoring for Consul watches a quorum
+//! (`adapters/agent/docs/http.md#status-and-coordinates`).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use chrono::SecondsFormat;
+use http::StatusCode;
+use serde_json::{Value, json};
+use tidings_agent_runtime::env;
+use tidings_agent_runtime::util::duration;
+use tidings_agent_store::StoreError;
+use tidings_agent_store::health::{ReplicaReport, ReplicaRow, SingleHost};
+use tidings_agent_web::request::Request;
+use tidings_agent_web::response::{Body, Response};
+use tidings_core::Status;
+use tidings_replica::Role;
+
+use super::agent::VERSION;
+use super::api::ConsulApi;
+use super::servers;
+
+pub(super) async fn configuration(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
+    let is_stale = request.params.consistency().map_err(Response::bad)? == "stale";
+    let only = |node: &str, is_leader: bool| {
+        let server = json!({"Node": node, "ProtocolVersion": "3", "Leader": is_leader, "Voter": true});
+        Ok(Response::json(json!({"Servers": [identified(api, node, server)], "Index": 0})))
+    };
+    if let Some(host) = single_server(api, is_stale).await? {
+        return only(&host.node, host.is_alive);
+    }
+    let (report, mut peers) = (report(api, is_stale).await, api.store.peers().peers);
+    // The last known leader is listed again as a voter.
+    peers.dedup();
+    let report = match (report, &peers[..]) {
+        // No replica can describe a store whose only server is down.
+        (Err(_), [server]) if is_stale && api.registry.consul.is_on => return only(server, false),
+        (report, _) => report?,
+    };
+    let servers = servers(api, &report, |row| json!({"Node": row.node, "ProtocolVersion": "3"}));
+    Ok(Response::json(json!({"Servers": servers, "Index": report.leader_status.membership_position})))
+}
+
+pub(super) async fn health(api: &ConsulApi, _: &Request) -> Result<Response, Response> {
+    if let Some(SingleHost { node, is_failing, .. }) = single_server(api, false).await? {
+        let server = json!({
+            "Name": node,
+            "SerfStatus": Status::Alive.to_string(),
+            "Version": VERSION,
+            "LastContact": "0s",
+            "Healthy": !is_failing,
+            "Leader": true,
+            "Voter": true,
+        });
+        return Ok(health_response(!is_failing, 0, &[identified(api, &node, server)]));
+    }
+    let (report, view) = (report(api, false).await?, api.control.node().view());
+    let servers = servers(api, &report, |row| {
+        let contact = row.contact.unwrap_or_default();
+        // The number comes from another member.
+        let stable_since = env::now() - Duration::from_millis(contact.stable_ms.min(1 << 40));
+        json!({
+            "Name": row.node,
+            "SerfStatus": view.get(&row.node).map_or(Status::None, |it| it.status()).to_string(),
+            "Version": VERSION,
+            "LastContact": duration::format(Duration::from_millis(contact.silence_ms)),
+            "LastTerm": row.term.unwrap_or(0),
+            "LastIndex": row.position.unwrap_or(0),
+            "Healthy": row.is_current,
+            "StableSince": stable_since.to_rfc3339_opts(SecondsFormat::Secs, true),
+        })
+    });
+    Ok(health_response(report.is_healthy(), report.failure_tolerance, &servers))
+}
+
+fn health_response(is_healthy: bool, failure_tolerance: u8, servers: &[Value]) -> Response {
+    let status = if is_healthy { StatusCode::OK } else { StatusCode::TOO_MANY_REQUESTS };
+    let body = json!({"Healthy": is_healthy, "FailureTolerance": failure_tolerance, "Servers": servers});
+    Response { status, ..Response::json(body) }
+}
+
+/// The store host, if it replaces a single Consul server. Monitoring expects a quorum of one in that case.
+async fn single_server(api: &ConsulApi, is_stale: bool) -> Result<Option<SingleHost>, StoreError> {
+    if !api.registry.consul.is_on {
+        return Ok(None);
+    }
+    match api.store.single_host().await {
+        Some(host) if !host.is_alive && !is_stale => Err(StoreError::NoLeader),
+        host => Ok(host),
+    }
+}
+
+/// As in Consul, only a stale request succeeds without a leader.
+async fn report(api: &ConsulApi, is_stale: bool) -> Result<Arc<ReplicaReport>, Response> {
+    match api.store.replica_report().await? {
+        None => Err(Response::new(StatusCode::NOT_FOUND, Body::Empty)),
+        Some(report) if report.leader.is_some() || is_stale && report.voters > 0 => Ok(report),
+        Some(_) => Err(StoreError::NoLeader.into()),
+    }
+}
+
+/// The voters and learners, each with the fields of `describe` and those that both endpoints have.
+fn servers(api: &ConsulApi, report: &ReplicaReport, describe: impl Fn(&ReplicaRow) -> Value) -> Vec<Value> {
+    let server = |row: &ReplicaRow| {
+        let mut server = identified(api, &row.node, describe(row));
+        server["Leader"] = (report.leader.as_ref() == Some(&row.node)).into();
+        server["Voter"] = row.is_voter.into();
+        server
+    };
+    report.replicas.iter().filter(|it| it.is_voter || it.role == Some(Role::Learner)).map(server).collect()
+}
+
+/// Adds a node's ID and address to its entry.
+fn identified(api: &ConsulApi, node: &str, mut server: Value) -> Value {
+    let (catalog, view) = (api.catalog.snapshot(), api.control.node().view());
+    server["ID"] = catalog.node(node).and_then(|it| it.info()).map_or("", |info| &info.id).into();
+    // Scripts compare it with `/v1/status/leader`.
+    let address = if api.registry.consul.is_on {
+        servers::address(api, node)
+    } else {
+        view.get(node).map(|it| it.addr())
+    };
+    server["Address"] = address.map(|it| it.to_string()).unwrap_or_default().into();
+    server
+}

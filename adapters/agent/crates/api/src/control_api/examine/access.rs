@@ -1,0 +1,41 @@
+//! The finding for agents whose ACLs differ. The same token then gets different decisions, depending on the agent.
+
+use tidings_agent_access::{Mode, RuleGroup, hosts_by_rules};
+use tidings_agent_member::control::Control;
+use tidings_agent_store::tracker::{Location, StoreState};
+
+use super::finding::{Finding, abridged};
+
+pub(super) fn finding(control: &Control) -> Option<Finding> {
+    let groups = hosts_by_rules(control.node());
+    let (_largest, others) = groups.split_first().filter(|(_, others)| !others.is_empty())?;
+    let descriptions: Vec<String> = groups.iter().map(describe).collect();
+    let mut seen = format!(
+        "Agents have {} different sets of access rules: {}.",
+        groups.len(),
+        abridged(descriptions.iter().map(String::as_str), "; ")
+    );
+    let Location { state, replication, .. } = control.store().location();
+    let is_here = matches!(state, StoreState::Here { .. });
+    if let Some(replication) = replication.filter(|it| !it.replicas.is_empty()) {
+        let replicas = abridged(replication.replicas.iter().map(String::as_str), ", ");
+        seen += &format!(
+            " KV and session requests are authorized by whichever replica leads the store ({replicas})."
+        );
+    } else if let Some(host) = if is_here { Some(&*control.node().config().name) } else { state.host() } {
+        seen += &format!(" KV and session requests are authorized by the store host, {host}.");
+    }
+    let advice = "Deploy the same `access` files to every agent, and run `tidings reload` on each. The rules that most \
+        agents have may be the outdated ones, so check each agent's tokens with `tidings token list`.";
+    let members = others.iter().flat_map(|group| group.hosts.iter().cloned()).collect();
+    Some(Finding::new("access", members, seen, advice))
+}
+
+fn describe(group: &RuleGroup) -> String {
+    let mode = match group.mode {
+        Mode::Off => "no access control",
+        Mode::Trial => "audit mode",
+        Mode::Enforced => "enforced",
+    };
+    format!("{} ({mode})", abridged(group.hosts.iter().map(String::as_str), ", "))
+}

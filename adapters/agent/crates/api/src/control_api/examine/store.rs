@@ -1,0 +1,297 @@
+//! Findings about the store. Gossip can be healthy while every request for keys, sessions and locks fails.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use http::Method;
+use tidings_agent_member::control::Control;
+use tidings_agent_store::StoreBackend;
+use tidings_agent_store::etcd::EtcdHealth;
+use tidings_agent_store::forward::{read_answer, write_request};
+use tidings_agent_store::replicated::status::{ReplicaReport, ReplicaRow};
+use tidings_agent_store::tracker::{Location, StoreState};
+use tidings_agent_web::params::Params;
+use tidings_agent_web::request::Request;
+use tidings_agent_web::response::Body;
+use tidings_core::{CommandError, RequestError};
+use tidings_replica::Role;
+use tidings_tokio::Error;
+use tokio::sync::Mutex;
+use tokio::time::{Instant, timeout};
+
+use super::finding::Finding;
+use super::{divergence, other_stores, settings};
+
+/// The path at which the store host gives its [`own_finding`] to other members. HTTP does not serve it.
+pub(crate) const PATH: &str = "/member/store/finding";
+/// Time for the store host to accept that request, and for the whole exchange.
+const ACCEPT_TIMEOUT: Duration = Duration::from_secs(3);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(6);
+/// How long [`RecentFinding`] reuses a result.
+const REUSE_TIME: Duration = Duration::from_secs(2);
+/// A replica whose writes usually take this long is reported.
+const SLOW_SYNC_MS: u64 = 200;
+
+const ALL_FAIL: &str = "All KV, session and lock requests are failing.";
+const UNREACHABLE: &str = "store-unreachable";
+pub const OUT_OF_SPACE: &str = "store-space";
+const WRITE_FAILED: &str = "store-error";
+
+/// The last result of [`findings`], so that clients that poll cannot multiply the probes of the store. Clones share it.
+#[derive(Clone, Default)]
+pub struct RecentFinding(Arc<Mutex<Option<Checked>>>);
+
+struct Checked {
+    at: Instant,
+    findings: Vec<Finding>,
+}
+
+impl RecentFinding {
+    pub async fn get(&self, control: &Control) -> Vec<Finding> {
+        let mut last = self.0.lock().await;
+        if last.as_ref().is_none_or(|last| last.at.elapsed() >= REUSE_TIME) {
+            let findings = findings(control).await;
+            *last = Some(Checked { at: Instant::now(), findings });
+        }
+        last.iter().flat_map(|last| last.findings.clone()).collect()
+    }
+}
+
+/// Probes the store that this agent uses. Finds nothing if it works, or if the cluster has never had one.
+pub(super) async fn findings(control: &Control) -> Vec<Finding> {
+    let Examined { report, finding, .. } = examine(control).await;
+    finding.into_iter().chain(warnings(control, report.as_ref())).collect()
+}
+
+pub struct Examined {
+    pub(crate) location: Location,
+    /// Set if the store is replicated.
+    pub report: Option<ReplicaReport>,
+    pub(crate) finding: Option<Finding>,
+}
+
+pub async fn examine(control: &Control) -> Examined {
+    // An agent without a catalog has no store, and its tracker never starts.
+    if control.node().config().registry.enabled {
+        let _ = timeout(RESPONSE_TIMEOUT, control.store().synced()).await;
+    }
+    let location = control.store().location();
+    if let Some(replication) = &location.replication {
+        let report = ReplicaReport::gather(control.node(), location.id.as_deref(), replication).await;
+        return Examined {
+            finding: divergence::problem(&report).or_else(|| of_replicas(&report, location.id.is_some())),
+            report: Some(report),
+            location,
+        };
+    }
+    let finding = match (&location.state, control.backend()) {
+        (StoreState::Private, Some(backend)) => of_etcd(control, &backend).await,
+        (StoreState::At { host }, _) => of_host(control, host.clone()).await,
+        (StoreState::None | StoreState::Starting, None) => {
+            settings::without_etcd(control, vec![control.node().config().name.clone()])
+        }
+        _ => own_finding(control),
+    };
+    Examined { location, report: None, finding }
+}
+
+fn of_replicas(report: &ReplicaReport, is_created: bool) -> Option<Finding> {
+    // A reason can begin with the name of a node, so it is not capitalized.
+    let waiting = &report.waiting;
+    let advice = |default: &str| {
+        if waiting.is_empty() { default.to_owned() } else { format!("Status: {}.", waiting.join("; ")) }
+    };
+    let Some(leader) = &report.leader else {
+        let what = if is_created { "has no leader" } else { "has not been created yet" };
+        let members = report.replicas.iter().map(|it| it.node.clone()).collect();
+        let advice =
+            advice("Check that the replicas are running, and can reach each other's gossip port over TCP.");
+        return Some(Finding::new(
+            "store-leaderless",
+            members,
+            format!("The replicated store {what}. {ALL_FAIL}"),
+            advice,
+        ));
+    };
+    if report.is_healthy() {
+        return Some(out_of_space(leader, report.leader_status.shortage.as_ref()?));
+    }
+    let mut members: Vec<String> = report.failing_voters().map(|it| it.node.clone()).collect();
+    let current = report.voters - members.len();
+    if members.is_empty() {
+        members.push(leader.clone());
+    }
+    let seen = format!(
+        "The store is available, but only {current} of its {} voters {} up to date. {}",
+        report.voters.max(report.wanted_voters.into()),
+        if current == 1 { "is" } else { "are" },
+        match report.failure_tolerance {
+            0 => "Another failure would make it unavailable.".to_owned(),
+            more => format!("It can lose {more} more."),
+        }
+    );
+    let advice =
+        advice(if report.replicas.iter().any(|it| matches!(it.role, Some(Role::Spare | Role::Learner))) {
+            "Start the missing agents again. A spare replaces a voter that stays down for 60 s."
+        } else {
+            "Start the missing agents again, or start a spare: there is none to replace them."
+        });
+    Some(Finding::new("store-degraded", members, seen, advice))
+}
+
+fn out_of_space(host: &str, error: &str) -> Finding {
+    let seen =
+        "The store rejects writes that would make it larger. Reads, deletes, sessions and locks still work.";
+    Finding::new(OUT_OF_SPACE, vec![host.to_owned()], seen, as_sentence(error))
+}
+
+/// Problems that leave the store working.
+pub(crate) fn warnings(control: &Control, report: Option<&ReplicaReport>) -> Vec<Finding> {
+    let mut found = other_stores::findings(control);
+    let Some(report @ ReplicaReport { replicas, leader, leader_status, .. }) = report else { return found };
+    found.extend(divergence::warnings(report));
+    for ReplicaRow { node, sync_ms, contact, .. } in replicas {
+        if *sync_ms >= SLOW_SYNC_MS {
+            let seen = format!(
+                "The disk of the replica {node} takes {sync_ms} ms for a write, which delays writes and elections."
+            );
+            let advice = "Move the data directory to a faster disk, or move other work off this disk.";
+            found.push(Finding::new("store-slow-disk", vec![node.clone()], seen, advice));
+        }
+        let heartbeat = leader_status.heartbeat_ms;
+        if let Some((leader, time)) =
+            leader.as_ref().zip(contact.map(|it| it.round_trip_ms).filter(|time| *time >= heartbeat))
+        {
+            let seen = format!(
+                "The round trip between the replicas {leader} and {node} takes {time} ms, but store_heartbeat is {heartbeat} ms."
+            );
+            let advice = "Set store_heartbeat above the round-trip time on all replicas, or move them closer together.";
+            found.push(Finding::new("store-slow-link", vec![leader.clone(), node.clone()], seen, advice));
+        }
+    }
+    found
+}
+
+/// What this agent knows to be wrong with the cluster's store, without contacting any other.
+pub(crate) fn own_finding(control: &Control) -> Option<Finding> {
+    let state = control.store().state();
+    if state == (StoreState::Here { write_error: None }) {
+        return Some(out_of_space(
+            &control.node().config().name,
+            &control.backend()?.shortage()?.to_string(),
+        ));
+    }
+    let details = as_sentence(&state.problem()?);
+    let (trouble, members, seen) = match state {
+        StoreState::Away(away) => {
+            ("store-missing", vec![away.host], format!("The store is missing. {ALL_FAIL}"))
+        }
+        StoreState::Several(stores) => {
+            let hosts = stores.hosts().cloned().collect();
+            ("store-duplicate", hosts, format!("The cluster has more than one store. {ALL_FAIL}"))
+        }
+        StoreState::Replaced(replaced) => {
+            let seen = format!(
+                "The store on this host is not the store that the cluster has been using. {ALL_FAIL}"
+            );
+            ("store-replaced", vec![replaced.host], seen)
+        }
+        StoreState::Here { .. } => (
+            WRITE_FAILED,
+            vec![control.node().config().name.clone()],
+            "The store cannot write to its disk.".into(),
+        ),
+        StoreState::Starting
+        | StoreState::None
+        | StoreState::Private
+        | StoreState::At { .. }
+        | StoreState::Leaderless(_) => return None,
+    };
+    Some(Finding::new(trouble, members, seen, details))
+}
+
+/// Asks the store host, over the same kind of connection that forwarded requests use.
+async fn of_host(control: &Control, host: String) -> Option<Finding> {
+    let request = write_request(&Request::of_agent(Method::GET, PATH.to_owned()), &Params::default());
+    let exchange = async { control.node().ask_member(&host, request, ACCEPT_TIMEOUT).await?.whole().await };
+    let reason = match timeout(RESPONSE_TIMEOUT, exchange).await {
+        Ok(Ok(response)) => {
+            let Body::Written(json) = read_answer(&response).ok()?.body else { return None };
+            return serde_json::from_slice(json.plain()).ok()?;
+        }
+        Ok(Err(Error::Command(CommandError::Request(
+            RequestError::NotReached { reason, .. } | RequestError::AnswerLost { reason, .. },
+        )))) => reason,
+        // Version 0.2.0 rejects the request, which shows that the host is reachable.
+        Ok(Err(_)) => return None,
+        Err(_) => format!("no response within {} s", RESPONSE_TIMEOUT.as_secs()),
+    };
+    let own = &control.node().config().name;
+    let seen = format!("This member hosts the store, but {own} cannot send requests to it: {reason}.");
+    let advice = format!(
+        "Check that the store host's agent is running, and that firewalls allow TCP from {own} to its gossip port."
+    );
+    Some(Finding { by: vec![own.clone()], ..Finding::new(UNREACHABLE, vec![host], seen, advice) })
+}
+
+async fn of_etcd(control: &Control, backend: &StoreBackend) -> Option<Finding> {
+    let StoreBackend::Etcd(etcd) = backend else { return None };
+    let (trouble, seen, advice) = match etcd.health().await {
+        EtcdHealth::Healthy => (
+            "store-restore",
+            "A restore into etcd has not finished, so keys may be missing.".to_owned(),
+            as_sentence(&backend.unfinished_restore().await?),
+        ),
+        EtcdHealth::Full => (
+            "store-full",
+            "etcd has reached its quota (\"database space exceeded\"), and rejects writes, sessions and locks.".to_owned(),
+            "Run `etcdctl compact REVISION`, `etcdctl defrag` and `etcdctl alarm disarm`. To keep etcd from filling up \
+             again, start it with --auto-compaction-retention=1h."
+                .to_owned(),
+        ),
+        EtcdHealth::Unreachable(reason) => (
+            UNREACHABLE,
+            format!("The agent cannot reach etcd, or etcd has no quorum: {reason}."),
+            "Check the endpoints in `store`, and run `etcdctl endpoint health` on this host.".to_owned(),
+        ),
+        EtcdHealth::Rejected(reason) => (
+            WRITE_FAILED,
+            format!("etcd rejects this agent's writes: {reason}."),
+            "Check this agent's etcd user, password and permissions, and run `etcdctl alarm list`.".to_owned(),
+        ),
+    };
+    Some(Finding::new(trouble, vec![control.node().config().name.clone()], seen, advice))
+}
+
+/// Capitalizes an error message, and ends it with a period.
+fn as_sentence(message: &str) -> String {
+    let mut sentence = format!("{}.", message.trim_end_matches('.'));
+    if let Some(first) = sentence.get_mut(..1) {
+        first.make_ascii_uppercase();
+    }
+    sentence
+}
+
+/// Changes to the store that an upgrade does not make by itself.
+pub(super) fn suggestions(control: &Control) -> Vec<Finding> {
+    let Location { state, replication: None, .. } = control.store().location() else { return Vec::new() };
+    let host = match &state {
+        StoreState::Here { .. } => &control.node().config().name,
+        StoreState::At { host } => host,
+        _ => return Vec::new(),
+    };
+    let others = control.store().live_servers().iter().filter(|server| *server != host).count();
+    if others < 2 || !control.store().is_single_host(host) {
+        return Vec::new();
+    }
+    let seen = format!(
+        "The store has only one copy, on {host}. The other {others} servers hold no data, so the cluster tolerates no \
+         failure of that host."
+    );
+    let advice = format!(
+        "To replicate it, take a backup, set `store = {}` in the overlay on {host}, and restart that agent. With ACLs or \
+         TLS between agents, it also needs the other servers' `store_key`.",
+        if others < 4 { 3 } else { 5 }
+    );
+    vec![Finding::new("store-single-copy", vec![host.clone()], seen, advice)]
+}

@@ -1,0 +1,38 @@
+//! The errors and warnings that `-check-config` collects.
+
+use std::fmt::Display;
+
+use tidings_agent_config::ConfigError;
+
+/// Warnings and problems, without duplicates.
+#[derive(Debug, Default)]
+pub(super) struct Findings {
+    /// These do not prevent a start.
+    pub(super) warnings: Vec<String>,
+    /// Errors that would prevent a start or lose data, each with its hint.
+    pub(super) problems: Vec<(String, Option<String>)>,
+    pub(super) has_checked_ports: bool,
+}
+
+impl Findings {
+    pub(super) fn warn(&mut self, warning: &str) {
+        if !self.warnings.iter().any(|it| it == warning) {
+            self.warnings.push(warning.to_owned());
+        }
+    }
+
+    pub(super) fn add(&mut self, problem: &dyn Display, hint: Option<String>) {
+        let problem = problem.to_string();
+        if !self.problems.iter().any(|(it, _)| *it == problem) {
+            self.problems.push((problem, hint));
+        }
+    }
+
+    pub(super) fn add_if_failed<T>(&mut self, result: Result<T, impl Display>) -> Option<T> {
+        result.map_err(|error| self.add(&error, None)).ok()
+    }
+
+    pub(super) fn add_setting(&mut self, error: &ConfigError) {
+        self.add(error, error.hint());
+    }
+}

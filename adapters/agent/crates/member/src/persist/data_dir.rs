@@ -1,0 +1,418 @@
+//! The data directory: its lock, the node's ID, and the log of registrations.
+
+use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use nix::errno::Errno;
+use nix::fcntl::{Flock, FlockArg};
+use serde_json::Value;
+use tidings_agent_runtime::log::Log;
+use tidings_agent_runtime::util::append_file::{AppendFile, back_up_damaged};
+use tidings_agent_runtime::util::errors::FileError;
+use tidings_agent_runtime::util::files;
+use tidings_agent_store::announce::HostedStore;
+use tidings_agent_store::disk;
+use tidings_agent_store::local::Local;
+use tidings_agent_store::replicated::files::{KEYLESS_MARKER, ReplicaFiles};
+use tidings_agent_store::replicated::{ReplicaConfig, Replicated};
+use tidings_core::registry::log::{self, Defect};
+
+use super::error::DataError;
+use super::store_files::{self, Holds};
+
+/// The file of prepared queries in a data directory.
+pub const QUERIES: &str = "queries.json";
+/// This agent's copy of the prepared queries in the store, for a start while the store is unavailable.
+pub(crate) const SHARED_QUERIES: &str = "shared-queries.json";
+/// The file of Blued apps.
+pub const APPS: &str = "apps.json";
+
+/// The file that an agent locks.
+pub(super) const LOCK: &str = "lock";
+/// The file with the ID of the store in the directory.
+pub(super) const STORE_ID: &str = "store-id";
+/// The file with the name of the datacenter that the directory's contents come from.
+pub(super) const DATACENTER: &str = "datacenter";
+
+/// An exclusively locked data directory.
+#[derive(Debug)]
+pub struct DataDir {
+    path: PathBuf,
+    lock: Arc<Flock<File>>,
+}
+
+impl DataDir {
+    /// Locks a directory, creating it if necessary.
+    ///
+    /// # Errors
+    /// It is inaccessible, or another agent has locked it.
+    pub fn open(path: &Path) -> Result<DataDir, DataError> {
+        DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(path)
+            .map_err(|error| FileError::new("mkdir", path, error))?;
+        let lock_path = path.join(LOCK);
+        let lock = OpenOptions::new().write(true).create(true).truncate(false).mode(0o600).open(&lock_path);
+        let lock = lock.map_err(|error| FileError::new("open", &lock_path, error))?;
+        match Flock::lock(lock, FlockArg::LockExclusiveNonblock) {
+            Ok(lock) => Ok(DataDir { path: path.to_owned(), lock: Arc::new(lock) }),
+            Err((_, Errno::EWOULDBLOCK)) => Err(DataError::InUse(path.to_owned())),
+            Err((_, error)) => Err(FileError::new("lock", lock_path, error.into()).into()),
+        }
+    }
+
+    /// Whether an agent is using a directory. Creates nothing.
+    ///
+    /// # Errors
+    /// The directory is inaccessible.
+    pub fn is_locked(path: &Path) -> io::Result<bool> {
+        match File::open(path.join(LOCK)).map(|file| Flock::lock(file, FlockArg::LockSharedNonblock)) {
+            Ok(Ok(_)) => Ok(false),
+            Ok(Err((_, Errno::EWOULDBLOCK))) => Ok(true),
+            Ok(Err((_, error))) => Err(error.into()),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// The node's ID: the same at every start.
+    ///
+    /// # Errors
+    /// It can be neither read nor written.
+    pub(crate) fn node_id(&self) -> Result<String, DataError> {
+        self.id("node-id", false)
+    }
+
+    /// The datacenter of the agent that last used the directory, or of the backup that was restored into a new one.
+    pub(super) fn datacenter(&self) -> Option<String> {
+        let text = fs::read_to_string(self.path.join(DATACENTER)).ok()?;
+        Some(text.trim().to_owned()).filter(|name| !name.is_empty())
+    }
+
+    /// Records this agent's datacenter for offline restores, and warns if the directory holds a store from another one.
+    pub fn record_datacenter(&self, datacenter: &str, log: &Log) {
+        let before = self.datacenter();
+        if before.as_deref() == Some(datacenter) {
+            return;
+        }
+        if let Some(before) = before.filter(|_| self.path.join(disk::LOG).exists()) {
+            let path = self.path.display();
+            log.warn(
+                "store",
+                format_args!(
+                    "The store in {path} is from datacenter {before:?}, but this agent is in {datacenter:?}"
+                ),
+            );
+        }
+        if let Err(error) = files::replace_now(&self.path.join(DATACENTER), datacenter.as_bytes()) {
+            log.warn(
+                "agent",
+                format_args!("Failed to save the datacenter name in the data directory: {error}"),
+            );
+        }
+    }
+
+    /// Reads an ID from a file. Generates a new one if there is none, or with `regenerate`.
+    fn id(&self, file: &str, regenerate: bool) -> Result<String, DataError> {
+        let path = self.path.join(file);
+        let saved = if regenerate { Ok(String::new()) } else { fs::read_to_string(&path) };
+        match saved {
+            Ok(text) if text.trim().len() == 36 => Ok(text.trim().to_owned()),
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                Err(FileError::new("open", path, error).into())
+            }
+            _ => {
+                let id = tidings_agent_runtime::util::uuid::random()?;
+                files::replace_now(&path, id.as_bytes())?;
+                Ok(id)
+            }
+        }
+    }
+
+    /// The previous run's registrations, and a warning if their log was damaged.
+    ///
+    /// # Errors
+    /// The log is unreadable or has an unknown format, and must not be overwritten.
+    pub(crate) fn registrations(&self) -> Result<(Bytes, Option<String>), DataError> {
+        let path = self.log_path();
+        let mut bytes = match fs::read(&path) {
+            Ok(bytes) => bytes,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok((Bytes::new(), None)),
+            Err(error) => return Err(FileError::new("open", path, error).into()),
+        };
+        let replay = log::replay(&bytes);
+        let (good, fault) = (replay.good_len(), replay.fault());
+        let warning = match fault {
+            None => None,
+            Some(fault) if matches!(fault.defect, Defect::Foreign | Defect::Version(_)) => {
+                return Err(DataError::Unreadable { path, fault });
+            }
+            Some(fault) => Some(back_up_damaged(&path, &bytes, good, fault)?.1),
+        };
+        bytes.truncate(good);
+        Ok((bytes.into(), warning))
+    }
+
+    /// Renames an invalid file of prepared queries, which the next change would overwrite. Returns a warning.
+    ///
+    /// # Errors
+    /// The file cannot be read or renamed.
+    pub(crate) fn check_queries(&self) -> Result<Option<String>, DataError> {
+        let path = self.path.join(QUERIES);
+        let bytes = match fs::read(&path) {
+            Ok(bytes) => bytes,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            Err(error) => return Err(FileError::new("open", path, error).into()),
+        };
+        let reason = match serde_json::from_slice::<Vec<Value>>(&bytes) {
+            Ok(queries) if queries.iter().all(|query| query["ID"].is_string()) => return Ok(None),
+            Ok(_) => "a query has no ID".to_owned(),
+            Err(error) => error.to_string(),
+        };
+        let saved = self.path.join("queries.damaged");
+        fs::rename(&path, &saved).map_err(|error| FileError::new("rename", &path, error))?;
+        Ok(Some(format!(
+            "{}: {reason}; starting without prepared queries, and the damaged file was moved to {}",
+            path.display(),
+            saved.display()
+        )))
+    }
+
+    fn mark_keyless(&self, is_keyless: bool) -> Result<(), FileError> {
+        let marker = self.path.join(KEYLESS_MARKER);
+        match (is_keyless, marker.exists()) {
+            (true, false) => files::replace_now(&marker, b""),
+            (false, true) => {
+                fs::remove_file(&marker).map_err(|error| FileError::new("remove", marker, error))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Opens the key-value store. Also returns its ID, which is new if the store is.
+    ///
+    /// # Errors
+    /// Its log is unusable. The log is not overwritten.
+    pub fn store(&self, log: &Log) -> Result<(Local, HostedStore), DataError> {
+        let path = self.path.join(disk::LOG);
+        let has_content = store_files::check(&self.path, false)? != Holds::Nothing;
+        if !has_content && self.path.join(STORE_ID).exists() {
+            let path = path.display();
+            log.warn("store", format_args!("{path} is missing or empty: starting with an empty store"));
+        }
+        let id = self.id(STORE_ID, !has_content)?;
+        let hosted = HostedStore {
+            predecessors: store_files::predecessors(&self.path, &id),
+            id,
+            ..HostedStore::default()
+        };
+        Ok((Local::open(&self.path, Arc::clone(&self.lock), log.clone())?, hosted))
+    }
+
+    /// Prepares the replica of `node`, which converts a single store when it starts.
+    ///
+    /// # Errors
+    /// The files belong to a newer version, or are not those of a store.
+    pub fn replica(&self, node: &str, config: &ReplicaConfig, log: &Log) -> Result<Replicated, DataError> {
+        let mut predecessors = Vec::new();
+        if store_files::check(&self.path, true)? == Holds::SingleStore {
+            // With a replica's log beside it, the file may be a damaged snapshot, which must not be truncated.
+            if !self.path.join(tidings_replica::File::Log.name()).exists() {
+                disk::repair(&self.path, Arc::clone(&self.lock), log)?;
+            }
+            let id = self.id(STORE_ID, false)?;
+            predecessors = store_files::predecessors(&self.path, &id);
+            predecessors.insert(0, id);
+        }
+        self.mark_keyless(config.is_keyless)?;
+        let mut config = config.clone();
+        if config.is_keyless {
+            // No other agent has this key, so none can join the store or read from it.
+            config.set_key(tidings_agent_runtime::util::uuid::random()?.as_bytes());
+        }
+        let files = ReplicaFiles::new(&self.path, Arc::clone(&self.lock));
+        Ok(Replicated::new(node, &config, files, predecessors, log.clone()))
+    }
+
+    fn log_path(&self) -> PathBuf {
+        self.path.join("registrations.log")
+    }
+
+    pub fn log(&self) -> RegistrationLog {
+        RegistrationLog { path: self.log_path(), _lock: Arc::clone(&self.lock), file: None, fault: None }
+    }
+}
+
+/// The registration log. A successful write is durable.
+#[derive(Debug)]
+pub struct RegistrationLog {
+    path: PathBuf,
+    _lock: Arc<Flock<File>>,
+    /// `None` until the first `replace`.
+    file: Option<AppendFile>,
+    /// The error that blocks appends until the next `replace`.
+    fault: Option<String>,
+}
+
+impl RegistrationLog {
+    /// Appends, and waits until it is on disk.
+    ///
+    /// # Errors
+    /// The write failed. Later appends fail too until the log is replaced, because it now lacks a record.
+    pub fn append(&mut self, bytes: &[u8]) -> Result<(), String> {
+        if let Some(fault) = &self.fault {
+            return Err(fault.clone());
+        }
+        let written = match &mut self.file {
+            // The node then replaces the log.
+            Some(_) if !self.path.exists() => Err(io::Error::other("the file was removed")),
+            Some(file) => file.append(bytes, true).map_err(|error| error.source),
+            None => Err(io::Error::other("the log file has not been opened")),
+        };
+        written.map_err(|error| {
+            let fault = FileError::new("write", &self.path, error).to_string();
+            self.fault = Some(fault.clone());
+            fault
+        })
+    }
+
+    /// Whether nothing can be appended until the log is replaced.
+    pub(crate) const fn has_failed(&self) -> bool {
+        self.fault.is_some() || self.file.is_none()
+    }
+
+    /// Writes the log again if it was removed. Returns whether it was.
+    ///
+    /// # Errors
+    /// An I/O error.
+    pub fn restore(&mut self) -> Result<bool, String> {
+        let is_removed = self.fault.is_none() && !self.path.exists();
+        let Some(file) = self.file.as_ref().filter(|_| is_removed) else { return Ok(false) };
+        let bytes = file.read().map_err(|error| FileError::new("read", &self.path, error).to_string())?;
+        self.replace(&bytes).map(|()| true)
+    }
+
+    /// Replaces the log atomically.
+    ///
+    /// # Errors
+    /// An I/O error. The log is unchanged.
+    pub fn replace(&mut self, bytes: &[u8]) -> Result<(), String> {
+        files::replace_now(&self.path, bytes).map_err(|error| error.to_string())?;
+        // The open file is now unlinked: writes to it would be lost.
+        self.file = None;
+        self.file = Some(AppendFile::open(&self.path).map_err(|error| error.to_string())?);
+        self.fault = None;
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tidings_core::registry::log::Entry;
+
+    use super::*;
+
+    fn entry(key: &[u8]) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        log::append(&mut bytes, Entry::Put { key, value: b"v" }).unwrap();
+        bytes
+    }
+
+    fn empty_log() -> Vec<u8> {
+        let mut bytes = Vec::new();
+        log::start(&mut bytes);
+        bytes
+    }
+
+    #[test]
+    fn a_directory_has_one_holder_and_one_id() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("a").join("b");
+        let held = DataDir::open(&path).unwrap();
+        let error = DataDir::open(&path).unwrap_err();
+        assert_eq!(
+            error.to_string(),
+            format!("data directory {} is in use by another agent", path.display())
+        );
+        let id = held.node_id().unwrap();
+        drop(held);
+        assert_eq!(DataDir::open(&path).unwrap().node_id().unwrap(), id);
+    }
+
+    #[test]
+    fn a_directory_that_is_none_is_named() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("file");
+        fs::write(&path, "").unwrap();
+        let error = DataDir::open(&path).unwrap_err().to_string();
+        assert!(error.contains(&path.display().to_string()), "{error}");
+    }
+
+    #[test]
+    fn what_was_written_is_read_back_but_for_a_torn_end() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut log = DataDir::open(dir.path()).unwrap().log();
+        assert!(log.append(&entry(b"a")).is_err(), "it was not begun");
+        log.replace(&empty_log()).unwrap();
+        log.append(&entry(b"a")).unwrap();
+        log.append(&entry(b"b")[..5]).unwrap();
+        drop(log);
+        let (bytes, warning) = DataDir::open(dir.path()).unwrap().registrations().unwrap();
+        assert_eq!(bytes, [empty_log(), entry(b"a")].concat());
+        assert!(warning.unwrap().contains("incomplete last write"));
+    }
+
+    #[test]
+    fn a_damaged_log_is_kept_aside_and_a_foreign_one_left_alone() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("registrations.log");
+        let mut bytes = [empty_log(), entry(b"a"), entry(b"b")].concat();
+        let last = bytes.len() - 1;
+        bytes[last] ^= 1;
+        fs::write(&path, &bytes).unwrap();
+        let (good, warning) = DataDir::open(dir.path()).unwrap().registrations().unwrap();
+        assert_eq!(good, [empty_log(), entry(b"a")].concat());
+        assert!(warning.unwrap().contains("registrations.damaged"));
+        assert_eq!(fs::read(dir.path().join("registrations.damaged")).unwrap(), bytes);
+        fs::write(&path, "hello, world").unwrap();
+        let error = DataDir::open(dir.path()).unwrap().registrations().unwrap_err().to_string();
+        assert!(error.contains("not a registration log"), "{error}");
+    }
+
+    #[test]
+    fn prepared_queries_that_cannot_be_read_are_kept_aside() {
+        let dir = tempfile::tempdir().unwrap();
+        let (path, saved) = (dir.path().join("queries.json"), dir.path().join("queries.damaged"));
+        let data = DataDir::open(dir.path()).unwrap();
+        assert_eq!(data.check_queries().unwrap(), None, "there are none");
+        fs::write(&path, r#"[{"ID":"a","Name":"web"}]"#).unwrap();
+        assert_eq!(data.check_queries().unwrap(), None);
+        assert!(path.exists() && !saved.exists());
+        for damaged in ["", r#"[{"ID":"a""#, r#"[{"Name":"web"}]"#] {
+            fs::write(&path, damaged).unwrap();
+            let warning = data.check_queries().unwrap().unwrap();
+            assert!(warning.contains("queries.damaged"), "{warning}");
+            assert!(!path.exists() && fs::read_to_string(&saved).unwrap() == damaged);
+        }
+    }
+
+    #[test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs /dev/full")]
+    fn after_a_failed_write_the_log_must_be_replaced() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut log = DataDir::open(dir.path()).unwrap().log();
+        log.replace(&empty_log()).unwrap();
+        // A device that is always full.
+        log.file = Some(AppendFile::open(Path::new("/dev/full")).unwrap());
+        let error = log.append(&entry(b"a")).unwrap_err();
+        assert!(error.ends_with("no space left on device"), "{error}");
+        assert_eq!(log.append(&entry(b"b")), Err(error));
+        log.replace(&empty_log()).unwrap();
+        assert_eq!(log.append(&entry(b"c")), Ok(()));
+    }
+}

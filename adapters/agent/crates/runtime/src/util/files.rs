@@ -1,0 +1,158 @@
+//! Replaces files, atomically where the system allows it, with permissions for their owner only.
+
+use std::fs::{self, OpenOptions};
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+
+use nix::unistd::{AccessFlags, access};
+use tidings_tokio::files::temporary;
+
+use super::errors::FileError;
+use super::text;
+use crate::env;
+
+/// Replaces a file: writes and syncs a temporary file beside it, then renames that.
+///
+/// # Errors
+/// An I/O error, with the path. The old file is unchanged.
+pub async fn replace(path: PathBuf, text: String) -> Result<(), FileError> {
+    let file = path.clone();
+    let task = env::spawn_blocking(move || replace_now(&file, text.as_bytes()));
+    task.await.unwrap_or_else(|error| Err(FileError::new("write", path, error.into())))
+}
+
+/// Blocking version of [`replace`]. A file that cannot be renamed over, such as a bind mount in a container, is written in
+/// place, with the temporary file as a backup.
+///
+/// # Errors
+/// As for [`replace`].
+pub fn replace_now(path: &Path, content: &[u8]) -> Result<(), FileError> {
+    // Preserves symbolic links.
+    let path = &fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
+    let temporary = temporary(path);
+    let result = match env::before_write(content.len(), None)
+        .and_then(|()| tidings_tokio::files::replace(path, content))
+    {
+        Err(error) if is_fixed(path, error.kind()) => {
+            sync_directory(path);
+            write_in_place(path, content).map(|()| remove(&temporary))
+        }
+        Err(error) => {
+            remove(&temporary);
+            Err(error)
+        }
+        Ok(()) => Ok(()),
+    };
+    result.map_err(|error| FileError::new("write", path, error))?;
+    sync_directory(path);
+    Ok(())
+}
+
+/// Syncs the directory that contains `path`.
+pub fn sync_directory(path: &Path) {
+    // The file itself is complete either way.
+    let _ = tidings_tokio::files::sync_directory(path);
+}
+
+/// Recovers from a crash during an in-place write, if the temporary file passes `is_complete`.
+pub fn restore(path: &Path, is_complete: impl Fn(&str) -> bool) {
+    let Ok(path) = fs::canonicalize(path) else { return };
+    let temporary = temporary(&path);
+    let read_complete = |path: &Path| {
+        let bytes = fs::read(path).ok()?;
+        let is_complete = text::decode(&bytes).is_ok_and(|text| is_complete(&text));
+        is_complete.then_some(bytes)
+    };
+    if let Some(bytes) = read_complete(&temporary)
+        && (read_complete(&path).is_some() || write_in_place(&path, &bytes).is_ok())
+    {
+        remove(&temporary);
+    }
+}
+
+/// Copies a damaged file to `<path>.damaged`, and returns that path.
+///
+/// # Errors
+/// An I/O error, with the path.
+pub fn set_aside(path: &Path) -> Result<PathBuf, FileError> {
+    let bytes = fs::read(path).map_err(|error| FileError::new("open", path, error))?;
+    let mut backup = path.as_os_str().to_owned();
+    backup.push(".damaged");
+    replace_now(Path::new(&backup), &bytes)?;
+    Ok(backup.into())
+}
+
+/// Checks that a path can be written or created.
+pub fn writable(path: &Path) -> Result<(), FileError> {
+    let existing = if path.exists() { path } else { parent(path) };
+    access(existing, AccessFlags::W_OK).map_err(|error| FileError::new("write", path, error.into()))
+}
+
+pub fn parent(path: &Path) -> &Path {
+    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+/// Ignores errors: the file may not exist, and the next attempt replaces a leftover.
+fn remove(temporary: &Path) {
+    let _ = fs::remove_file(temporary);
+}
+
+/// Whether the file exists but cannot be renamed over: it is a mount point, or its directory is read-only.
+fn is_fixed(path: &Path, error: io::ErrorKind) -> bool {
+    use io::ErrorKind::{CrossesDevices, PermissionDenied, ReadOnlyFilesystem, ResourceBusy};
+
+    matches!(error, ResourceBusy | CrossesDevices | PermissionDenied | ReadOnlyFilesystem) && path.is_file()
+}
+
+fn write_in_place(path: &Path, content: &[u8]) -> io::Result<()> {
+    let mut file = OpenOptions::new().write(true).open(path)?;
+    file.write_all(content)?;
+    file.set_len(content.len() as u64)?;
+    file.sync_all()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt as _;
+
+    use super::*;
+
+    #[test]
+    fn a_file_is_replaced_atomically_and_is_private() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("tags.json");
+        fs::write(&path, "old").unwrap();
+        fs::write(dir.path().join("tags.json.tmp"), "left over").unwrap();
+        replace_now(&path, b"new").unwrap();
+        assert_eq!(fs::read_to_string(&path).unwrap(), "new");
+        assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "no temporary file is left");
+    }
+
+    #[test]
+    fn a_write_that_was_cut_short_is_brought_back() {
+        let dir = tempfile::tempdir().unwrap();
+        let (path, copy) = (dir.path().join("tags.json"), dir.path().join("tags.json.tmp"));
+        let is_complete = |text: &str| text.starts_with('{') && text.ends_with('}');
+        for (there, beside, expected) in [
+            ("{new}ld}x", "{new}", "{new}"),
+            ("{old}", "{new", "{old}"),
+            ("{edited}", "{new}", "{edited}"),
+            ("damaged", "damaged, too", "damaged"),
+        ] {
+            fs::write(&path, there).unwrap();
+            fs::write(&copy, beside).unwrap();
+            restore(&path, is_complete);
+            assert_eq!(fs::read_to_string(&path).unwrap(), expected, "{there}");
+            assert_eq!(copy.exists(), !is_complete(beside), "{there}");
+        }
+    }
+
+    #[test]
+    fn a_file_that_cannot_be_written_is_named() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("missing").join("tags.json");
+        let error = replace_now(&path, b"new").unwrap_err();
+        assert_eq!(error.to_string(), format!("write {}: no such file or directory", path.display()));
+    }
+}

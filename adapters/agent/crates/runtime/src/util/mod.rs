@@ -1,0 +1,22 @@
+//! Small utilities that have no knowledge of the agent.
+
+pub mod append_file;
+pub mod child_process;
+pub mod clients;
+pub mod duration;
+pub mod errors;
+pub mod files;
+pub mod flag_syntax;
+pub mod go;
+pub mod help_text;
+pub mod hostname;
+pub mod listen;
+pub mod masked_url;
+pub mod mutex;
+pub mod output;
+pub mod quote;
+pub mod socket;
+pub mod spelling;
+pub mod text;
+pub mod unix_time;
+pub mod uuid;

@@ -1,0 +1,137 @@
+//! `/v1/snapshot`: backup and restore of the store (`adapters/agent/docs/backup.md#backup-and-restore`).
+
+use std::iter;
+use std::sync::Arc;
+
+use http::{Method, StatusCode};
+use serde_json::json;
+use tidings_agent_runtime::log::Log;
+use tidings_agent_runtime::threads::bulk;
+use tidings_agent_runtime::{env, task};
+use tidings_agent_web::chunks::Chunks;
+use tidings_agent_web::paths::not_allowed;
+use tidings_agent_web::request::Request;
+use tidings_agent_web::response::{Body, GZIP, Response};
+
+use super::call::Call;
+use super::slow_readers::Reader;
+use crate::ApiError;
+use crate::backup::archive::{self, ArchiveError, Packer};
+use crate::backup::{RestoreReport, STATE_BYTES_MAX, last, released, too_large};
+use crate::forward::replica_reads::OWN_COPY;
+use crate::reads::{Entries, take_bytes};
+use crate::types::offload;
+use crate::{StoreBackend, StoreError};
+
+pub(super) async fn snapshot(call: &Call<'_>, request: &Request) -> Result<Response, ApiError> {
+    match request.method {
+        Method::GET => save(call, request).await,
+        Method::PUT => restore(call, request).await,
+        _ => Err(not_allowed(request, "OPTIONS,GET,PUT").into()),
+    }
+}
+
+async fn save(call: &Call<'_>, request: &Request) -> Result<Response, ApiError> {
+    // An agent asks for this replica's copy only after the leader has failed it.
+    let is_stale = request.params.has(OWN_COPY);
+    let (index, entries) = {
+        let _working = call.agent.snapshots.working.lock().await;
+        call.backend.backup(is_stale).await?
+    };
+    // The file states its size up front, so the entries are encoded twice rather than kept in memory.
+    let (mut size, mut keys, mut parts) = (0, 0, state_parts(index, &entries));
+    while let Some((part, count)) = bulk::step(|| parts.next()).await {
+        (size, keys) = (size + part.len(), keys + count);
+        if size > STATE_BYTES_MAX {
+            return Err(too_large().into());
+        }
+    }
+    drop(parts);
+    let mut packer = Packer::new(size, index, keys, &call.agent.datacenter, env::now());
+    let (mut reader, node, log) =
+        (Reader::new(call), call.agent.catalog.node().clone(), call.agent.log.clone());
+    let file = Chunks::spawn(async move |sink| {
+        let mut parts = state_parts(index, &entries);
+        while let Some(chunk) = bulk::step(|| Some(packer.add(&parts.next()?.0))).await {
+            reader.send(&sink, entries.snapshot(), chunk).await?;
+        }
+        reader.send(&sink, entries.snapshot(), packer.finish()).await?;
+        // A copy of unknown age must not silence the alert for missing backups.
+        if !is_stale {
+            last::record(&node, &log).await;
+        }
+        Ok(())
+    });
+    Ok(Response::indexed(index, Body::Chunked(GZIP, Box::new(file))).buffered(bulk::BYTES).await)
+}
+
+/// The contents of a backup before compression. Each part comes with its number of keys.
+fn state_parts(index: u64, entries: &Entries) -> Box<dyn Iterator<Item = (Vec<u8>, usize)> + Send + '_> {
+    let (mut rest, behavior) =
+        (entries.iter().peekable(), |id| Some(entries.snapshot()?.session(id)?.behavior));
+    let parts = iter::from_fn(move || {
+        rest.peek()?;
+        let mut count = 0;
+        let some = take_bytes(&mut rest, bulk::BYTES).filter_map(|entry| released(entry.clone(), behavior));
+        Some((archive::state_part(index, some.inspect(|_| count += 1)), count))
+    });
+    Box::new(iter::once((archive::state_head(index), 0)).chain(parts))
+}
+
+async fn restore(call: &Call<'_>, request: &Request) -> Result<Response, ApiError> {
+    let store = Arc::clone(call.backend);
+    let file = call.agent.snapshots.upload.body(request).await?;
+    let is_forced = matches!(request.params.get("force"), Some("" | "true" | "1"));
+    let (datacenter, log) = (call.agent.datacenter.clone(), call.agent.log.clone());
+    let working = Arc::clone(&call.agent.snapshots.working).lock_owned().await;
+    // A separate task, because this one is cancelled when the client or the forwarding agent goes away.
+    let task = task::spawn(async move {
+        let _working = working;
+        let result = restore_file(&store, file, is_forced, &datacenter, &log).await;
+        if let Err(error) = &result {
+            log.error("store", format_args!("Failed to restore a backup: {error}"));
+        }
+        result
+    });
+    task.await.map_err(|error| StoreError::Unknown(error.to_string()))?
+}
+
+async fn restore_file(
+    store: &StoreBackend,
+    file: Vec<u8>,
+    is_forced: bool,
+    datacenter: &str,
+    log: &Log,
+) -> Result<Response, ApiError> {
+    log.info("store", format_args!("Restoring a backup of {} bytes", file.len()));
+    let (backup, origin) = offload(move || archive::read(&file)).await?.map_err(|error| {
+        let is_large = matches!(error, ArchiveError::TooLarge(..));
+        let status = if is_large { StatusCode::PAYLOAD_TOO_LARGE } else { StatusCode::BAD_REQUEST };
+        Response::error(status, error.to_string())
+    })?;
+    let (index, reached) = (backup.index, store.raise(backup.index).await?);
+    if reached < index && !is_forced {
+        let message = format!(
+            "etcd is at revision {reached} but the backup is at index {index}, so fencing tokens would go backward; \
+             nothing was restored. Raise etcd's revision by restoring an etcd snapshot with --bump-revision. \
+             Alternatively, reset the highest fencing token recorded by the systems that your locks protect, then \
+             restore with -force (over HTTP: ?force)"
+        );
+        return Err(Response::error(StatusCode::CONFLICT, message).into());
+    }
+    let report = store.restore(backup).await?;
+    let RestoreReport { written, deleted, locked } = report;
+    log.info(
+        "store",
+        format_args!(
+            "Restored the backup taken at index {index}: {written} keys written, {deleted} deleted, {locked} skipped \
+             because they are locked"
+        ),
+    );
+    let mut response = json!(report);
+    if let Some(warning) = origin.datacenter_warning(datacenter) {
+        log.warn("store", format_args!("Datacenter mismatch: {warning}"));
+        response["RestoredInto"] = datacenter.into();
+    }
+    Ok(Response::json(response))
+}

@@ -1,0 +1,22 @@
+//! Restores a backup into the log of a store that is not running.
+
+use bytes::Bytes;
+use tidings_core::Time;
+use tidings_core::store::{Commit, Store, log};
+
+use super::{Backup, RestoreReport};
+use crate::types::{empty, first_index};
+
+/// The complete log of `store` after the restore, by the same rules as in a running store. `version` becomes the version of
+/// the prepared queries.
+pub fn restored_log(store: Store, backup: Backup, version: Bytes) -> (Vec<u8>, RestoreReport) {
+    let mut store = if store.index() == 0 { empty() } else { store };
+    // Fencing tokens must exceed those of the store, of the backup, and of a lost store that ran on after the backup.
+    let index = store.index().max(backup.index).max(first_index());
+    store.apply(Time::ZERO, Commit { index, changes: Vec::new() });
+    let (_, report) = backup.restore_into(&mut store, Time::ZERO, version);
+    let mut bytes = Vec::new();
+    log::start(&mut bytes, &Commit { index: store.index(), changes: Vec::new() });
+    log::append_dump(&mut bytes, store.to_commit(Time::ZERO));
+    (bytes, report)
+}

@@ -1,0 +1,64 @@
+//! The validity period of certificates, which rustls does not expose.
+
+use chrono::{DateTime, NaiveDateTime, Utc};
+use rustls::pki_types::{CertificateDer, UnixTime};
+use thiserror::Error;
+use yasna::models::TaggedDerValue;
+use yasna::tags::TAG_UTCTIME;
+
+use super::der::{Fields, elements};
+
+#[derive(Debug, Error)]
+pub(super) enum OutsidePeriod {
+    #[error("expired on {0}")]
+    Expired(DateTime<Utc>),
+    #[error("is not valid until {0}")]
+    NotYetValid(DateTime<Utc>),
+}
+
+/// The period in which every certificate of a chain is valid.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Validity {
+    not_before: DateTime<Utc>,
+    pub not_after: DateTime<Utc>,
+}
+
+impl Validity {
+    /// `None` if no certificate can be parsed.
+    pub fn of(chain: &[CertificateDer<'_>]) -> Option<Validity> {
+        let period = |certificate: &CertificateDer<'_>| Validity::of_fields(&Fields::of(certificate)?);
+        chain.iter().filter_map(period).reduce(|a, b| Validity {
+            not_before: a.not_before.max(b.not_before),
+            not_after: a.not_after.min(b.not_after),
+        })
+    }
+
+    pub(super) fn of_fields(fields: &Fields) -> Option<Validity> {
+        let times = elements(&fields.validity)?;
+        Some(Validity { not_before: time(times.first()?)?, not_after: time(times.get(1)?)? })
+    }
+
+    pub(super) fn check(self, now: UnixTime) -> Result<(), OutsidePeriod> {
+        match now.as_secs().cast_signed() {
+            now if now > self.not_after.timestamp() => Err(OutsidePeriod::Expired(self.not_after)),
+            now if now < self.not_before.timestamp() => Err(OutsidePeriod::NotYetValid(self.not_before)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Why peers reject the chain right now. `key` is the setting that names its file.
+    pub fn problem(self, key: &str) -> Option<String> {
+        let what = self.check(UnixTime::now()).err()?;
+        Some(format!("A certificate in '{key}' {what}, so TLS connections that verify it fail"))
+    }
+}
+
+fn time(value: &TaggedDerValue) -> Option<DateTime<Utc>> {
+    let text = str::from_utf8(value.value()).ok()?;
+    let century = match value.tag() {
+        TAG_UTCTIME if text < "50" => "20",
+        TAG_UTCTIME => "19",
+        _ => "",
+    };
+    Some(NaiveDateTime::parse_from_str(&format!("{century}{text}"), "%Y%m%d%H%M%SZ").ok()?.and_utc())
+}
