@@ -62,7 +62,7 @@ const AGENT: [(&str, &[&str]); 4] = [
 const SIM: Rules = Rules {
     layers: &[
         "cli",
-        "bench compare explain federation measure shrink spread statistics",
+        "explain federation measure shrink",
         "paper report trace",
         "run",
         "script",
@@ -78,7 +78,7 @@ const SIM: Rules = Rules {
         "machine",
         "net",
         "build decode",
-        "digest marks rng span speed streams util",
+        "digest marks rng span streams util",
     ],
     exceptions: &[
         ("faults/plan.rs", "harness::action_log::ScriptClock", RECORDING),

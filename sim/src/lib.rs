@@ -302,13 +302,10 @@
 #![cfg_attr(not(feature = "cli"), allow(dead_code))]
 
 mod actor;
-#[doc(hidden)]
-pub mod bench;
 pub mod build;
 pub mod check;
 #[cfg(feature = "cli")]
 pub mod cli;
-pub mod compare;
 mod decode;
 mod digest;
 mod events;
@@ -335,10 +332,6 @@ pub mod script;
 mod selector;
 pub mod shrink;
 pub mod span;
-#[doc(hidden)]
-pub mod speed;
-pub mod spread;
-pub mod statistics;
 mod streams;
 mod timeline;
 mod trace;
@@ -356,6 +349,9 @@ pub use crate::faults::{
 };
 #[doc(hidden)]
 pub use crate::faults::{Lie, Moment, Return, Trouble};
+#[doc(hidden)]
+pub use crate::measure::bench;
+pub use crate::measure::{compare, spread, statistics};
 #[doc(inline)]
 pub use crate::net::{HostId, Latency, Net, address};
 pub use crate::registry::{Registration, RegistrySettings, RegistryTask};
@@ -368,6 +364,8 @@ pub use crate::rng::Draw;
 pub use crate::rng::{Purpose, SeededRng};
 pub use crate::script::Script;
 pub use crate::timeline::Timeline;
+#[doc(hidden)]
+pub use crate::util::speed;
 pub use crate::watch::{Observation, Violation};
 pub use crate::workload::{Task, Work};
 pub use crate::world::{Disagreement, Start, Tally, Watch, World};
