@@ -279,6 +279,12 @@ fn the_store_gets_time_randomness_and_threads_from_its_environment() {
     assert_never_mentions("crates/store/src", &texts);
 }
 
+/// Plain `cargo test` must skip nothing on a machine that has only Rust.
+#[test]
+fn only_system_tests_need_other_programs() {
+    assert_never_mentions("tests/agent", &["is_here(", "skipped(\""]);
+}
+
 /// The files that each file imports from. A `mod` declaration is not an import, but a path through a submodule is.
 fn import_graph(sources: &Sources) -> BTreeMap<&str, BTreeSet<&str>> {
     let module = |file: &str| file.trim_end_matches(".rs").trim_end_matches("/mod").replace('/', "::");

@@ -104,6 +104,22 @@ impl Process {
 
 /// One column that `ps` shows for a process, such as `stat` or `rss`. It is empty if there is no such process.
 pub fn ps_column(id: u32, column: &str) -> String {
+    // A minimal Linux system has no `ps`.
+    if cfg!(target_os = "linux") {
+        let read = |file| std::fs::read_to_string(format!("/proc/{id}/{file}")).unwrap_or_default();
+        let label = match column {
+            "args" => return read("cmdline").replace('\0', " ").trim().to_owned(),
+            "stat" => "State:",
+            "rss" => "VmRSS:",
+            other => panic!("the column {other} is not supported on Linux"),
+        };
+        return read("status")
+            .split_whitespace()
+            .skip_while(|word| *word != label)
+            .nth(1)
+            .unwrap_or_default()
+            .to_owned();
+    }
     let output =
         Command::new("ps").args(["-ww", "-o", &format!("{column}="), "-p", &id.to_string()]).output();
     String::from_utf8_lossy(&output.expect("`ps` is installed").stdout).trim().to_owned()

@@ -1,7 +1,7 @@
 //! Agents on free ports of the loopback.
 
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tidings::config::{Flags, resolve};
 use tidings::log::{Level, Log};

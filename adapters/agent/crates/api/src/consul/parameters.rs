@@ -1,5 +1,5 @@
 //! Parameters and headers that Consul documents and Tidings rejects, because ignoring them would give a wrong response
-//! (`adapters/agent/docs/http.md#rejected-parameters`). `tests/http_parameters/table.txt` lists the supported ones too.
+//! (`adapters/agent/docs/http.md#rejected-parameters`). `tests/fixtures/http_parameters.txt` lists the supported ones too.
 
 use http::HeaderMap;
 use tidings_agent_web::params::Params;

@@ -1,7 +1,7 @@
 //! The table of all metrics: the source of `HELP` for Prometheus, and of `adapters/agent/docs/monitoring.md`.
 //!
 //! A new metric gets a row here. If a setting turns it on, end its meaning with a sentence that starts with
-//! "Reported only", which `tests/monitoring.rs` looks for. Then run
+//! "Reported only", which `tests/agent/monitoring.rs` looks for. Then run
 //! `TIDINGS_PACKAGING=write cargo test --workspace packaging`.
 
 use Kind::{Counter, Gauge, Histogram};

@@ -1,0 +1,199 @@
+//! What crosses the border, and what does not.
+
+use serde_json::json;
+
+use super::dig;
+use crate::support::datacenters::border::{WEB, two};
+use crate::support::datacenters::{Datacenter, http, ids, register, until};
+use crate::support::web::{get, put, send};
+
+#[tokio::test]
+async fn reads_are_answered_as_the_other_gateway_answers_them() {
+    let (one, two) = two().await;
+    for path in [
+        "/v1/catalog/nodes?",
+        "/v1/catalog/services?",
+        "/v1/catalog/service/web?tag=v1.a",
+        "/v1/catalog/node/a2?",
+        "/v1/catalog/node-services/a2?",
+        "/v1/health/service/web?filter=Service.Port==80",
+        "/v1/health/service/web?filter=Nothing==1",
+        "/v1/health/service/?",
+        "/v1/health/state/any?",
+        "/v1/health/node/g2?",
+        "/v1/health/services?",
+        "/v1/status/peers?",
+        "/v1/query/nothing/execute?",
+    ] {
+        let there = get(http(&two.agents[0]), path).await;
+        for agent in &one.agents {
+            let here = get(http(agent), &format!("{path}&dc=DC2")).await;
+            assert_eq!((here.status, here.text()), (there.status, there.text()), "{path}");
+        }
+    }
+    assert_eq!(get(one.http(), "/v1/catalog/datacenters").await.json(), json!(["dc1", "dc2"]));
+    assert_eq!(get(one.http(), "/v1/catalog/services").await.json(), json!({}), "no gateway is listed");
+    assert_eq!(get(one.http(), "/v1/agent/overview?dc=dc2").await.json()["Agent"]["Datacenter"], "dc2");
+
+    let pool = get(http(&one.agents[0]), "/v1/agent/members?wan=1").await.json();
+    let mut pool: Vec<_> =
+        pool.as_array().unwrap().iter().map(|it| format!("{} {}", it["Name"], it["Tags"]["dc"])).collect();
+    pool.sort();
+    assert_eq!(pool, [r#""g1.dc1" "dc1""#, r#""g2.dc2" "dc2""#]);
+    assert_eq!(get(one.http(), "/v1/agent/members?wan=1").await.text(), "null");
+    let refusal = put(one.http(), "/v1/agent/join/127.0.0.1:1?wan=1", "").await.text();
+    assert!(
+        refusal.contains(r#"this agent is not a gateway; send the request to one of these: "g1""#),
+        "{refusal}"
+    );
+}
+
+#[tokio::test]
+async fn clients_share_one_copy_which_wakes_them_and_outlasts_the_gateway() {
+    let (one, mut two) = two().await;
+    let index: u64 = get(one.http(), WEB).await.headers["x-consul-index"].parse().unwrap();
+    let requests = async || {
+        let text = get(one.http(), "/metrics").await.text();
+        text.lines().find_map(|line| line.strip_prefix("tidings_wan_requests ")?.parse::<u64>().ok()).unwrap()
+    };
+    let before = requests().await;
+    let waiting = format!("{WEB}&index={index}&stale");
+    let clients: Vec<_> = (0..20)
+        .map(|_| {
+            let (addr, path) = (one.http(), waiting.clone());
+            tokio::spawn(async move { get(addr, &path).await })
+        })
+        .collect();
+    let unchanged = get(one.http(), &format!("{waiting}&wait=100ms")).await;
+    assert_eq!(unchanged.headers["x-consul-index"], index.to_string());
+    register(two.http(), "web-2", "10.2.0.2").await;
+    for client in clients {
+        let answer = client.await.unwrap();
+        assert_eq!(ids(&answer.json()), ["web-1", "web-2"]);
+        assert!(answer.headers["x-consul-index"].parse::<u64>().unwrap() > index);
+    }
+    assert!(requests().await - before <= 3, "one change takes one request, or a few on a busy machine");
+
+    two.agents.remove(0).shutdown(false).await;
+    let last = until(one.http(), WEB, |it| it.headers.contains_key("age")).await;
+    assert_eq!((ids(&last.json()).len(), &*last.headers["x-consul-knownleader"]), (2, "false"));
+    assert_ne!(last.headers["x-consul-lastcontact"], "0");
+    assert_eq!(dig(&one.agents[1], "x.service.dc2.consul").await.0, "SERVFAIL");
+    for path in [&format!("{WEB}&consistent"), "/v1/health/service/other?dc=dc2"] {
+        let answer = get(one.http(), path).await;
+        assert!(answer.status == 500 && answer.text().starts_with("No path to datacenter"), "{answer:?}");
+    }
+}
+
+#[tokio::test]
+async fn nothing_that_changes_something_crosses() {
+    let (one, two) = two().await;
+    let node = r#"{"Node": "x", "Address": "10.0.0.9"}"#;
+    for (method, path, body) in [
+        ("PUT", "/v1/agent/leave", ""),
+        ("PUT", "/v1/agent/service/deregister/web-1", ""),
+        ("PUT", "/v1/catalog/register", node),
+        ("PUT", "/v1/event/fire/deploy", ""),
+        ("PUT", "/v1/session/create", ""),
+        ("PUT", "/v1/txn", "[]"),
+        ("POST", "/v1/query", "{}"),
+        ("DELETE", "/v1/query/x/execute", ""),
+        ("POST", "/v1/control/leave", ""),
+        ("GET", "/v1/control/stats", ""),
+    ] {
+        let answer = send(one.http(), method, &format!("{path}?dc=dc2"), &[], body).await;
+        let expected = format!(
+            "{method} \"{path}\" cannot be forwarded to another datacenter, so nothing was done: send it to \
+             an agent in dc2, \
+             such as the one on 127.0.0.1"
+        );
+        assert_eq!((answer.status, answer.text()), (400, expected));
+    }
+    let in_body =
+        put(one.http(), "/v1/catalog/register", &node.replace('{', r#"{"Datacenter": "dc2", "#)).await;
+    assert!(in_body.status == 400 && in_body.text().contains("an agent in dc2"), "{in_body:?}");
+    for cluster in [&one, &two] {
+        assert_eq!(get(cluster.http(), "/v1/catalog/nodes").await.json().as_array().unwrap().len(), 2);
+    }
+    assert_eq!(ids(&get(one.http(), WEB).await.json()), ["web-1"]);
+
+    let unknown = get(one.http(), "/v1/catalog/nodes?dc=dc9").await;
+    assert_eq!((unknown.status, unknown.text().as_str()), (500, "No path to datacenter"));
+    assert_eq!(
+        unknown.headers["x-tidings-warning"],
+        r#"unknown datacenter "dc9"; known datacenters: dc1, dc2"#
+    );
+}
+
+#[tokio::test]
+async fn dns_answers_as_it_does_there() {
+    let (one, two) = two().await;
+    for question in [
+        "web.service.dc2.consul",
+        "web.service.dc2.consul SRV",
+        "v1.a.web.service.dc2.consul",
+        "a.web.service.dc2.consul",
+        "v2.web.service.dc2.consul",
+        "_web._tcp.service.dc2.dc.consul SRV",
+        "web.service.dc2.consul AAAA",
+        "db.service.dc2.consul",
+        "a2.node.dc2.consul ANY",
+        "a1.node.dc2.consul",
+        "0a020001.addr.dc2.consul",
+        "service.dc2.consul",
+        "dc2.consul",
+    ] {
+        assert_eq!(dig(&one.agents[1], question).await, dig(&two.agents[0], question).await, "{question}");
+    }
+    let expected = "web.service.dc2.consul. 0 IN SRV 1 1 80 0a020001.addr.dc2.consul.";
+    assert_eq!(
+        dig(&one.agents[1], "web.service.dc2.consul SRV").await,
+        ("NOERROR", vec![expected.to_owned()])
+    );
+    assert_eq!(dig(&one.agents[1], "web.service.dc9.consul").await.0, "NXDOMAIN");
+}
+
+#[tokio::test]
+async fn wan_addresses_are_shown_to_those_who_translate() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("translate.json");
+    std::fs::write(&file, r#"{"translate_wan_addrs": true}"#).unwrap();
+    let translates = format!("-config-file={}", file.display());
+    let one = Datacenter::start("dc1", None, &[("g1", &[]), ("a1", &[&translates])]).await;
+    let two =
+        Datacenter::start("dc2", Some(&one), &[("g2", &[]), ("a2", &["-wan-advertise=192.0.2.7"])]).await;
+    register(two.http(), "web-1", "10.2.0.1").await;
+    for (agent, node, service) in [(0, "127.0.0.1", "10.2.0.1"), (1, "192.0.2.7", "192.0.2.9")] {
+        let agent = &one.agents[agent];
+        let found = until(http(agent), WEB, |it| it.status == 200 && it.text() != "[]").await.json();
+        assert_eq!(
+            (&found[0]["Node"]["Address"], &found[0]["Service"]["Address"]),
+            (&json!(node), &json!(service))
+        );
+        assert_eq!(
+            dig(agent, "web.service.dc2.consul").await.1,
+            [format!("web.service.dc2.consul. 0 IN A {service}")]
+        );
+    }
+    let query = r#"{"Name": "near-web", "Service": {"Service": "web"}}"#;
+    assert_eq!(send(http(&two.agents[0]), "POST", "/v1/query", &[], query).await.status, 200);
+    for (path, node, service, port) in [
+        ("catalog/service/web", "/0/Address", "/0/ServiceAddress", "/0/ServicePort"),
+        ("catalog/node/a2", "/Node/Address", "/Services/web-1/Address", "/Services/web-1/Port"),
+        (
+            "query/near-web/execute",
+            "/Nodes/0/Node/Address",
+            "/Nodes/0/Service/Address",
+            "/Nodes/0/Service/Port",
+        ),
+    ] {
+        let found =
+            until(http(&one.agents[1]), &format!("/v1/{path}?dc=dc2"), |it| it.status == 200).await.json();
+        let found = [node, service, port].map(|field| found.pointer(field).cloned());
+        assert_eq!(json!(found), json!(["192.0.2.7", "192.0.2.9", 443]), "{path}");
+    }
+    // A local client cannot ask for them, and does not get them from the cache.
+    let local =
+        until(http(&two.agents[0]), "/v1/catalog/service/web?wan-addresses", |it| it.status == 200).await;
+    assert_eq!(local.json()[0]["ServiceAddress"], "10.2.0.1");
+}

@@ -1,0 +1,200 @@
+//! Recorded look-ups, repeated.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+
+use serde_json::Value;
+use tidings::start::Agent;
+
+use super::client::{DnsResponse, Question};
+use crate::support::dns::client::{dns, put, spec};
+use crate::support::web::send;
+use crate::support::{Spec, agent, cluster, differences, many_ips_or_skip};
+
+const SETUP: &str = include_str!("../../vectors/consul/dns_setup.jsonl");
+const LOOKUPS: &str = include_str!("../../vectors/consul/dns.jsonl");
+const CONFIGURED: &str = include_str!("../../vectors/consul/dns_config.jsonl");
+
+fn lines(text: &'static str) -> impl Iterator<Item = Value> {
+    text.lines().map(|line| serde_json::from_str(line).unwrap())
+}
+
+fn texts(value: &Value) -> Vec<&str> {
+    value.as_array().into_iter().flatten().filter_map(Value::as_str).collect()
+}
+
+/// Records without what differs from run to run, each once: Consul repeats some.
+fn settled<'a>(records: impl IntoIterator<Item = &'a str>) -> BTreeSet<String> {
+    let settled = |record: &str| {
+        let mut words: Vec<&str> = record.split(' ').collect();
+        if words.get(3) == Some(&"SOA") {
+            words[6] = "(serial)";
+        }
+        words.join(" ")
+    };
+    records.into_iter().map(settled).collect()
+}
+
+/// What differs from a recording, if something does.
+fn difference(case: &Value, answer: &DnsResponse) -> Option<String> {
+    let id = case["id"].as_str().unwrap();
+    if answer.rcode() != case["rcode"] {
+        return Some(format!("{} for {}", answer.rcode(), case["rcode"]));
+    }
+    if answer.flags() != texts(&case["flags"]) {
+        return Some(format!("{:?} for {}", answer.flags(), case["flags"]));
+    }
+    if answer.payload().map(u64::from) != case["edns_udp"].as_u64() {
+        return Some(format!("payload {:?} for {}", answer.payload(), case["edns_udp"]));
+    }
+    // Which of many are shown differs from time to time.
+    let sample = id.contains("noedns") || id.starts_with("many-") || id.starts_with("a_record_limit/");
+    let mut all_as_many = true;
+    for (name, found) in [
+        ("answer", answer.answers()),
+        ("authority", answer.authorities()),
+        ("additional", answer.additionals()),
+    ] {
+        let expected = texts(&case[name]);
+        all_as_many &= found.len() == expected.len();
+        let (found, expected) = (settled(found.iter().map(String::as_str)), settled(expected));
+        let same = if sample { found.len() == expected.len() } else { found == expected };
+        if !same {
+            return Some(format!("{name} {found:#?}\n  for {expected:#?}"));
+        }
+    }
+    let size = answer.size as u64;
+    (all_as_many && Some(size) != case["size"].as_u64()).then(|| format!("{size} bytes for {}", case["size"]))
+}
+
+/// Repeats a look-up. Whether it differs must be known.
+async fn repeat(case: &Value, server: SocketAddr, wrong: &mut Vec<String>) {
+    let id = case["id"].as_str().unwrap();
+    let answer = Question::of(&texts(&case["query"])).send(server).await;
+    let recording = if case["config"].is_null() { "dns" } else { "dns_config" };
+    let known = differences::reason(recording, id);
+    match (difference(case, &answer), known) {
+        (Some(difference), None) => wrong.push(format!("{id} {}\n  {difference}", case["query"])),
+        (None, Some(reason)) => wrong.push(format!("{id} does not differ any more: {reason}")),
+        _ => {}
+    }
+}
+
+async fn prepare(agent: &Agent, query: &str) {
+    assert_eq!(send(agent.http().unwrap().addr(), "POST", "/v1/query", &[], query).await.status, 200);
+}
+
+/// Waits until an agent lists the same services as another.
+async fn agree(one: &Agent, other: &Agent) {
+    loop {
+        let mut seen = Vec::new();
+        for agent in [one, other] {
+            let addr = agent.http().unwrap().addr();
+            seen.push(
+                send(addr, "GET", "/v1/health/state/any", &[], "").await.json().as_array().unwrap().len(),
+            );
+            seen.push(send(addr, "GET", "/v1/catalog/services", &[], "").await.body.len());
+        }
+        if seen[..2] == seen[2..] {
+            return;
+        }
+    }
+}
+
+#[tokio::test]
+async fn names_are_looked_up_as_recorded() {
+    if !many_ips_or_skip() {
+        return;
+    }
+    let specs = [
+        spec("alpha", "127.0.1.1", &["-node-meta=os=linux", "-node-meta=rack=r1"]),
+        spec("bravo", "127.0.1.2", &["-node-meta=rack=r2"]),
+    ];
+    let cluster = cluster(&specs).await;
+    let [alpha, bravo] = &cluster.agents[..] else { unreachable!() };
+    let at = |case: &Value| if case["at"] == "alpha" { alpha } else { bravo };
+    let maintenance = "/v1/agent/service/maintenance";
+    for case in lines(SETUP) {
+        let path = case["path"].as_str().unwrap();
+        let body = case["request_body"].to_string();
+        if path == "/v1/query" {
+            prepare(at(&case), &body).await;
+        } else if !path.starts_with(maintenance) {
+            // Maintenance comes later in the recording.
+            put(at(&case), path, &body).await;
+        }
+    }
+    agree(alpha, bravo).await;
+    let mut wrong = Vec::new();
+    for case in lines(LOOKUPS) {
+        match case["id"].as_str().unwrap() {
+            "svc-after-maint" => put(alpha, &format!("{maintenance}/web1?enable=true"), "").await,
+            "svc-node-maint" => put(alpha, "/v1/agent/maintenance?enable=true", "").await,
+            _ => {}
+        }
+        repeat(&case, dns(at(&case)), &mut wrong).await;
+    }
+    assert!(wrong.is_empty(), "{} cases\n{}", wrong.len(), wrong.join("\n"));
+}
+
+/// The services of the recorded agent with other settings.
+async fn register_more(agent: &Agent) {
+    for n in 1..=12 {
+        let status = ["critical", "passing", "warning"][n % 3];
+        let body = format!(
+            r#"{{"ID":"web{n}","Name":"web","Port":{},"Address":"10.4.0.{n}","Check":{{"TTL":"60m","Status":"{status}"}}}}"#,
+            79 + n
+        );
+        put(agent, "/v1/agent/service/register", &body).await;
+    }
+    for body in [
+        r#"{"Name":"db-primary","Port":1,"Address":"10.4.1.1"}"#,
+        r#"{"Name":"cn","Port":1,"Address":"www.example.com"}"#,
+    ] {
+        put(agent, "/v1/agent/service/register", body).await;
+    }
+    prepare(agent, r#"{"Name":"pq","Service":{"Service":"web"}}"#).await;
+}
+
+#[tokio::test]
+async fn settings_change_what_is_answered_as_recorded() {
+    let refusing = agent(&spec("refusing", "127.0.1.4", &[])).await;
+    let mut wrong = Vec::new();
+    let mut started: Option<(Value, Agent)> = None;
+    for case in lines(CONFIGURED) {
+        let mut config = case["config"].clone();
+        if !config["recursors"].is_null() {
+            config["recursors"] = serde_json::json!([dns(&refusing).to_string()]);
+        }
+        if started.as_ref().is_none_or(|(known, _)| *known != config) {
+            let json: &'static str = config.to_string().leak();
+            let spec = Spec { json: Some(json), ..spec("charlie", "127.0.1.3", &[]) };
+            let agent = agent(&spec).await;
+            register_more(&agent).await;
+            started = Some((config, agent));
+        }
+        let Some((_, agent)) = &started else { unreachable!() };
+        repeat(&case, dns(agent), &mut wrong).await;
+    }
+    assert!(wrong.is_empty(), "{} cases\n{}", wrong.len(), wrong.join("\n"));
+}
+
+#[tokio::test]
+async fn names_that_lead_back_to_themselves_come_to_an_end() {
+    let agent = agent(&spec("alpha", "127.0.1.12", &[])).await;
+    for (name, address) in [
+        ("self", "self.service.consul"),
+        ("ping", "Pong.service.consul"),
+        ("pong", "ping.service.dc1.consul"),
+    ] {
+        let body = format!(r#"{{"Name":"{name}","Port":1,"Address":"{address}"}}"#);
+        put(&agent, "/v1/agent/service/register", &body).await;
+    }
+    for name in ["self.service.consul", "ping.service.consul"] {
+        let answer = Question::of(&[name]).send(dns(&agent)).await;
+        assert_eq!((answer.rcode(), answer.answers().len()), ("NOERROR", 0), "{name}");
+    }
+    let answer = Question::of(&["+tcp", "ping.service.consul", "SRV"]).send(dns(&agent)).await;
+    assert_eq!(answer.answers(), ["ping.service.consul. 0 IN SRV 1 1 1 Pong.service.consul."]);
+    assert_eq!(Question::of(&["self.service.consul", "SRV"]).send(dns(&agent)).await.rcode(), "NOERROR");
+}

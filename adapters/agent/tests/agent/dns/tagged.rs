@@ -1,0 +1,54 @@
+//! Nodes and instances with an address for each IP version.
+
+use serde_json::{Value, json};
+
+use super::client::Question;
+use crate::support::agent;
+use crate::support::dns::client::{dns, put, spec};
+
+#[tokio::test]
+async fn a_tagged_address_answers_for_its_ip_version() {
+    let agent = agent(&spec("a", "127.0.1.31", &[])).await;
+    let tagged = |tag: &str, address: &str| json!({ tag: { "Address": address, "Port": 1 } });
+    for (name, address, tags) in [
+        ("dual", "10.0.0.2", tagged("lan_ipv6", "fd00::2")),
+        ("reverse", "fd00::3", tagged("lan_ipv4", "10.0.0.3")),
+        ("replaced", "10.0.0.4", tagged("lan_ipv4", "10.0.0.5")),
+        ("own", "10.0.0.6", Value::Null),
+        ("inherits", "", Value::Null),
+        ("mixed", "", tagged("lan_ipv6", "fd00::7")),
+        ("invalid", "10.0.0.8", tagged("lan_ipv6", "10.0.0.9")),
+    ] {
+        let body = json!({
+            "Node": "n", "Address": "10.0.0.1", "TaggedAddresses": { "lan_ipv6": "fd00::1" },
+            "Service": { "Service": name, "Address": address, "Port": 1, "TaggedAddresses": tags },
+        });
+        put(&agent, "/v1/catalog/register", &body.to_string()).await;
+    }
+    put(&agent, "/v1/agent/service/register", r#"{"Name": "alias", "Address": "dual.service.consul"}"#).await;
+    let query = r#"{"Name": "q", "Service": {"Service": "mixed"}}"#;
+    crate::support::web::send(agent.http().unwrap().addr(), "POST", "/v1/query", &[], query).await;
+
+    let data = |records: Vec<String>| {
+        records.iter().filter_map(|it| it.rsplit(' ').next()).collect::<Vec<_>>().join(" ")
+    };
+    for (name, ipv4, ipv6) in [
+        ("n.node", "10.0.0.1", "fd00::1"),
+        ("dual.service", "10.0.0.2", "fd00::2"),
+        ("reverse.service", "10.0.0.3", "fd00::3"),
+        ("replaced.service", "10.0.0.5", ""),
+        ("own.service", "10.0.0.6", ""),
+        ("inherits.service", "10.0.0.1", "fd00::1"),
+        ("mixed.service", "10.0.0.1", "fd00::7"),
+        ("invalid.service", "10.0.0.8", ""),
+        ("alias.service", "10.0.0.2", "fd00::2"),
+        ("q.query", "10.0.0.1", "fd00::7"),
+    ] {
+        let name = format!("{name}.consul");
+        let answers = async |kind| Question::of(&[&name, kind]).send(dns(&agent)).await.answers();
+        assert_eq!([data(answers("A").await), data(answers("AAAA").await)], [ipv4, ipv6], "{name}");
+        assert_eq!(answers("ANY").await.len(), 1 + usize::from(!ipv6.is_empty()), "{name}");
+    }
+    let srv = Question::of(&["inherits.service.consul", "SRV"]).send(dns(&agent)).await;
+    assert_eq!(data(srv.additionals()), "10.0.0.1 fd00::1");
+}

@@ -1,0 +1,8 @@
+//! What `doctor`, `/v1/agent/problems` and the readiness endpoint say about agents that are real processes.
+
+mod access;
+mod dev;
+mod join;
+mod renames;
+pub(crate) mod settings;
+mod store;

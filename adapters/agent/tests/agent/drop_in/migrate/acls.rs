@@ -1,0 +1,236 @@
+//! Converted tokens, as an agent authorizes them.
+
+use std::fs;
+
+use chrono::{Days, SecondsFormat, Utc};
+use serde_json::{Value, json};
+
+use super::{Pair, StoreHost, identity, with_status};
+use crate::support::web::send;
+
+const POLICIES: [(&str, &str); 7] = [
+    ("dollar", r#"key "$${a}" { policy = "read" }"#),
+    ("all", r#"key_prefix "" { policy = "write" }"#),
+    ("read", r#"{"key_prefix": {"a/": {"policy": "read"}}}"#),
+    ("list", r#"key_prefix "a/" { policy = "list" }"#),
+    ("remote", r#"key_prefix "" { policy = "write" }"#),
+    ("odd", r#"Key_Prefix "a/" { policy = "deny" }"#),
+    ("capital", r#"service "Vault" { policy = "write" }"#),
+];
+
+fn with(policies: &[&str]) -> Value {
+    json!({ "Policies": Vec::from_iter(policies.iter().map(|id| json!({ "ID": id }))) })
+}
+
+/// The secret of each token is `secret-` followed by its ID.
+fn consul_with(tokens: &[(&str, Value)]) -> Pair {
+    let pair = Pair::start();
+    pair.respond("acl/token/self", [with(&["00000000-0000-0000-0000-000000000001"])]);
+    pair.respond("acl/auth-methods", [Value::Null]);
+    pair.respond("acl/policies", [json!([])]);
+    pair.respond("acl/role/r", [with(&["read", "remote"])]);
+    pair.respond("catalog/services", [json!({ "vault": [] })]);
+    for (id, rules) in POLICIES {
+        let datacenters = (id == "remote").then_some(["dc2"]);
+        pair.respond(
+            &format!("acl/policy/{id}"),
+            [json!({ "Name": id, "Rules": rules, "Datacenters": datacenters })],
+        );
+    }
+    pair.respond("acl/tokens", [tokens.iter().map(|(id, _)| json!({ "AccessorID": id })).collect()]);
+    for (id, fields) in tokens {
+        let mut token = json!({ "AccessorID": id, "SecretID": format!("secret-{id}") });
+        token.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+        pair.respond(&format!("acl/token/{id}"), [token]);
+    }
+    pair
+}
+
+/// `None` if the agent does not know the token.
+async fn allows(agent: &StoreHost, token: &str, permission: &str) -> Option<bool> {
+    let words = Vec::from_iter(permission.split(':'));
+    let body = json!([{ "Resource": words[0], "Access": words[1], "Segment": words[2] }]).to_string();
+    let secret = format!("secret-{token}");
+    let response =
+        send(agent.addr, "POST", "/v1/internal/acl/authorize", &[("X-Consul-Token", &secret)], &body).await;
+    (response.status != 403).then(|| response.json()[0]["Allow"].as_bool().unwrap())
+}
+
+#[tokio::test]
+async fn tokens_keep_their_permissions_and_gain_none() {
+    let tomorrow = (Utc::now() + Days::new(1)).to_rfc3339_opts(SecondsFormat::Secs, true);
+    let identities = json!({
+        "ServiceIdentities": [{ "ServiceName": "web" }, { "ServiceName": "db", "Datacenters": ["dc2"] }],
+        "NodeIdentities": [{ "NodeName": "a", "Datacenter": "dc1" }, { "NodeName": "b", "Datacenter": "dc2" }],
+        "TemplatedPolicies": [{ "TemplateName": "builtin/service", "TemplateVariables": { "Name": "api" } }],
+    });
+    let legacy = "key \"\" { policy = \"write\" }\nkey \"a/\" { policy = \"deny\" }\nacl = \"write\"";
+    let pair = consul_with(&[
+        (
+            "role",
+            json!({ "Roles": [{ "ID": "r" }], "ExpirationTime": tomorrow, "Description": "is secret-role" }),
+        ),
+        ("identity", identities),
+        ("dollar", with(&["dollar"])),
+        ("legacy", json!({ "Rules": legacy })),
+        ("denied", with(&["all", "odd"])),
+        ("case", with(&["capital"])),
+        ("expired", json!({ "ExpirationTime": "2020-01-01T00:00:00.5+01:00" })),
+        ("login", json!({ "AuthMethod": "kubernetes" })),
+        ("hidden", json!({ "SecretID": "<hidden>" })),
+    ]);
+    let file = pair.tidings.dir.path().join("a.hcl");
+    pair.expect("acls -dry-run a.hcl", 2, &["tokens: 4"]);
+    assert!(!file.exists());
+    let listed = [
+        "consul-denied",
+        "gain service:write on \"vault\"",
+        "consul-expired",
+        "consul-login",
+        "consul-hidden",
+    ];
+    let printed = pair.expect("acls a.hcl", 2, &listed);
+    let text = fs::read_to_string(&file).unwrap();
+    assert!(text.contains(&tomorrow) && !(printed + &text).contains("secret-"), "{text}");
+    pair.expect("acls a.hcl", 2, &[]);
+    assert_eq!(fs::read_to_string(&file).unwrap(), text);
+
+    let agent = StoreHost::start(&[&format!("-config-file={}", file.display())]);
+    for (token, permission, expected) in [
+        ("role", "key:read:a/1", Some(true)),
+        ("role", "key:write:b", Some(false)),
+        ("identity", "service:write:web", Some(true)),
+        ("identity", "service:write:api", Some(true)),
+        ("identity", "service:write:db", Some(false)),
+        ("identity", "node:write:a", Some(true)),
+        ("identity", "node:write:b", Some(false)),
+        ("legacy", "key:write:b", Some(true)),
+        ("legacy", "key:read:a/1", Some(false)),
+        ("legacy", "acl:write:", Some(false)),
+        ("dollar", "key:read:$${a}", Some(true)),
+        ("dollar", "key:read:${a}", Some(false)),
+        ("denied", "key:read:a/1", None),
+        ("case", "service:write:vault", None),
+    ] {
+        assert_eq!(allows(&agent, token, permission).await, expected, "{token} {permission}");
+    }
+    fs::write(&file, "access {}").unwrap();
+    pair.expect("acls a.hcl", 1, &["did not write it"]);
+}
+
+#[test]
+fn settings_that_change_what_rules_mean_are_reported() {
+    let pair = consul_with(&[("reader", with(&["read"])), ("lister", with(&["read", "list"]))]);
+    let mut agent = identity("dc1", "alpha");
+    agent["DebugConfig"] = json!({ "ACLEnableKeyListPolicy": true });
+    pair.respond("agent/self", [agent.clone()]);
+    pair.expect("acls a.hcl", 2, &["\"consul-reader\": it could list", "tokens: 1"]);
+    pair.expect("acls a.hcl -allow-key-listing", 0, &["tokens: 2"]);
+    agent["DebugConfig"] = json!({ "ACLDefaultPolicy": "allow" });
+    pair.respond("agent/self", [agent]);
+    pair.expect("acls a.hcl", 2, &["Not converted: default_policy"]);
+}
+
+#[test]
+fn tokens_that_changed_after_their_conversion_fail_the_verification() {
+    let [admin, app, late] = [1, 2, 3].map(|n| format!("aaaaaaaa-0000-0000-0000-00000000000{n}"));
+    let pair = consul_with(&[
+        (&admin, with(&["00000000-0000-0000-0000-000000000001"])),
+        (&app, with(&["read", "dollar", "remote"])),
+        (&late, with(&["all"])),
+    ]);
+    let list =
+        |ids: [&str; 2]| pair.respond("acl/tokens", [json!(ids.map(|id| json!({ "AccessorID": id })))]);
+    list([&admin, &app]);
+    pair.expect("acls a.hcl", 0, &[]);
+    let dir = pair.tidings.dir.path();
+    fs::write(dir.join("token"), format!("secret-{admin}")).unwrap();
+    let agent = StoreHost::start(&[&format!("-config-file={}", dir.join("a.hcl").display())]);
+    // The simulated Consul enforces no ACLs.
+    let verify = format!("verify -skip=http -token-file=token -http-addr={}", agent.addr);
+    pair.expect(&verify, 0, &[]);
+
+    // A short wait reads the tokens only at its start and end, so it never gets the third, matching response.
+    pair.respond("acl/policy/read", ["", "", POLICIES[2].1].map(|it| json!({ "Name": "read", "Rules": it })));
+    pair.expect(&format!("{verify} -wait=3s"), 2, &["Problems found: 1"]);
+
+    pair.respond("acl/policy/read", [json!({ "Name": "read", "Rules": "" })]);
+    pair.expect(&verify, 2, &[&format!("{app}\" has different permissions"), "Problems found: 1"]);
+    pair.respond("acl/policy/read", [json!({ "Name": "read", "Rules": "key {" })]);
+    pair.expect(&verify, 2, &[&format!("{app}\" cannot be compared"), "Problems found: 1"]);
+    list([&admin, &late]);
+    pair.expect(&verify, 2, &[&format!("{app}\" was deleted in Consul"), &format!("{late}\" is missing")]);
+    pair.expect(&format!("{verify} -acls=false"), 0, &["Not checked: tokens (skipped with -acls=false)"]);
+}
+
+/// Converts one token with these rules and a rule that lets it read all keys. Returns an agent with the result.
+fn convert_with_broad_policy(rules: &str) -> StoreHost {
+    let pair = consul_with(&[("t", with(&["all", "narrow"]))]);
+    pair.respond("acl/policy/narrow", [json!({ "Name": "narrow", "Rules": rules })]);
+    assert_ne!(pair.command("acls a.hcl").output().unwrap().status.code(), Some(1), "{rules}");
+    StoreHost::start(&[&format!("-config-file={}", pair.tidings.dir.path().join("a.hcl").display())])
+}
+
+#[tokio::test]
+async fn a_deny_rule_is_kept_or_its_token_is_left_out() {
+    for rules in [
+        r#"{"key": {"müll": {"policy": "deny"}}, "key": {"b": {"policy": "read"}}}"#,
+        r#"{"key": {"müll": {"policy": "deny"}, "müll": {"policy": "read"}}}"#,
+        r#"key = { "müll" = { policy = "deny" } } key = { "b" = { policy = "read" } }"#,
+        r#"key = [{ "müll" = { policy = "deny" } }] key = [{ "b" = { policy = "read" } }]"#,
+        r#"key "müll" { policy = "deny" } key "müll" { policy = "read" }"#,
+        r#"key_prefix "m\xc3" { policy = "deny" }"#,
+    ] {
+        assert_ne!(
+            allows(&convert_with_broad_policy(rules), "t", "key:read:müll").await,
+            Some(true),
+            "{rules}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn escapes_in_a_rule_are_bytes_as_in_consul() {
+    for name in [r"m\xc3\xbcll", r"m\303\274ll", r"m\u00fcll"] {
+        let agent = convert_with_broad_policy(&format!(r#"key "{name}" {{ policy = "deny" }}"#));
+        assert_eq!(allows(&agent, "t", "key:read:müll").await, Some(false), "{name}");
+    }
+}
+
+#[tokio::test]
+async fn the_dns_template_and_policies_with_identity_rules_are_converted() {
+    let template = json!({ "TemplatedPolicies": [{ "TemplateName": "builtin/dns" }] });
+    let pair = consul_with(&[("dns", template), ("mesh", with(&["identity"]))]);
+    let rules = r#"identity_prefix "" { policy = "read" intentions = "read" } key "a" { policy = "read" }"#;
+    pair.respond("acl/policy/identity", [json!({ "Name": "identity", "Rules": rules })]);
+    pair.expect("acls a.hcl", 0, &["tokens: 2", "Skipped the service mesh rules of policy \"identity\""]);
+    let agent =
+        StoreHost::start(&[&format!("-config-file={}", pair.tidings.dir.path().join("a.hcl").display())]);
+    for (token, permission, expected) in [
+        ("dns", "node:read:a", true),
+        ("dns", "service:read:a", true),
+        ("dns", "query:read:a", true),
+        ("dns", "service:write:a", false),
+        ("dns", "key:read:a", false),
+        ("mesh", "key:read:a", true),
+        ("mesh", "service:read:a", false),
+    ] {
+        assert_eq!(allows(&agent, token, permission).await, Some(expected), "{token} {permission}");
+    }
+}
+
+#[test]
+fn a_token_is_skipped_only_if_it_was_deleted_after_the_listing() {
+    let pair = consul_with(&[("kept", with(&["read"])), ("gone", with(&["read"]))]);
+    let [kept, gone] = ["kept", "gone"].map(|id| json!({ "AccessorID": id }));
+    for status in [403, 404] {
+        pair.respond("acl/token/gone", [with_status(status, json!("ACL not found"))]);
+        pair.respond("acl/tokens", [json!([kept, gone])]);
+        pair.expect("acls a.hcl", 1, &["ACL not found"]);
+        pair.respond("acl/tokens", [json!([kept, gone]), json!([kept])]);
+        pair.expect("acls a.hcl", 0, &["tokens: 1"]);
+    }
+    pair.respond("acl/policy/old", [with_status(403, json!("ACL not found"))]);
+    pair.respond("acl/policies", [json!([{ "ID": "old" }]), json!([])]);
+    pair.expect("acls a.hcl", 0, &["policies: 1"]);
+}

@@ -1,0 +1,55 @@
+//! Tests of real agents and their commands that need only Rust. They share one program, so that tests that wait overlap
+//! with tests that compute.
+
+mod access;
+mod alone;
+mod availability;
+mod backup;
+mod beside_consul;
+mod blued;
+mod blued_process;
+mod check_kinds;
+mod cluster;
+mod command_line;
+mod commands;
+mod containers;
+mod control;
+mod datacenters;
+mod dns;
+mod doctor;
+mod drop_in;
+mod filter;
+mod first_steps;
+mod from_files;
+mod fuzz;
+mod golden;
+mod handlers;
+mod http;
+mod json_logs;
+mod leading;
+mod limits;
+mod monitoring;
+mod packages;
+mod prepared_queries;
+mod query_end;
+mod registry;
+mod released;
+mod remote_commands;
+mod replicated;
+mod restarts;
+mod routine;
+mod rpc;
+mod scale;
+mod service_changes;
+mod shared_types;
+mod snapshot;
+mod start;
+mod store_clients;
+mod stored;
+#[path = "../support/mod.rs"]
+mod support;
+mod telemetry;
+mod tls;
+mod usage;
+mod versions;
+mod watching;

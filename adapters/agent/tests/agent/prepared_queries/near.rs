@@ -1,0 +1,78 @@
+//! Sorting by distance from the agent and from the client.
+
+use std::net::SocketAddr;
+
+use hickory_proto::op::Message;
+use serde_json::json;
+use tidings_test_support::loopback::many_ips_or_skip;
+use tokio::net::UdpSocket;
+
+use super::{alpha, create, nodes, register_node};
+use crate::dns::client::{Question, TIMEOUT};
+use crate::support::datacenters::{http, register, until};
+use crate::support::dns::client::dns;
+use crate::support::web::{get, put, send};
+
+/// Registers a node with the service `web`, at a coordinate `x` seconds from the origin.
+async fn place(addr: SocketAddr, node: &str, address: &str, x: f64, height: f64) {
+    register_node(addr, node, address, "web").await;
+    let coordinate =
+        json!({"Vec": [x, 0, 0, 0, 0, 0, 0, 0], "Error": 1.5, "Adjustment": 0, "Height": height});
+    let body = json!({"Node": node, "Coord": coordinate}).to_string();
+    assert_eq!(put(addr, "/v1/coordinate/update", &body).await.status, 200);
+}
+
+#[tokio::test]
+async fn the_origin_comes_before_a_node_with_a_lower_estimate() {
+    let agent = alpha().await;
+    let addr = http(&agent);
+    register(addr, "web-1", "10.1.0.1").await;
+    // A lone agent is at the origin with a height of 10 µs, so its estimate is 20 µs to itself and 10 µs to `a-flat`.
+    place(addr, "a-flat", "192.0.2.1", 0.0, 0.0).await;
+    place(addr, "tall", "192.0.2.2", 0.0, 0.5).await;
+    create(addr, &json!({"Name": "q", "Service": {"Service": "web", "Near": "_agent"}})).await;
+    let found = until(addr, "/v1/query/q/execute", |it| nodes(it).len() == 3).await;
+    assert_eq!(nodes(&found), ["alpha", "a-flat", "tall"]);
+    for (near, first) in [("_agent", "alpha"), ("tall", "tall")] {
+        for path in ["catalog/nodes", "catalog/service/web"] {
+            assert_eq!(
+                get(addr, &format!("/v1/{path}?near={near}")).await.json()[0]["Node"],
+                first,
+                "{path}"
+            );
+        }
+    }
+}
+
+#[tokio::test]
+async fn instances_are_sorted_by_distance_from_the_client() {
+    if !many_ips_or_skip() {
+        return;
+    }
+    let agent = alpha().await;
+    let addr = http(&agent);
+    for (node, address, x) in [("a", "192.0.2.1", 0.1), ("b", "127.0.0.2", 0.5), ("c", "10.7.0.3", 0.6)] {
+        place(addr, node, address, x, 1e-5).await;
+    }
+    create(addr, &json!({"Name": "q", "Service": {"Service": "web", "Near": "_ip"}})).await;
+    create(addr, &json!({"Name": "any", "Service": {"Service": "web"}})).await;
+    let addresses = async |client: &str, words: &[&str]| {
+        let socket = UdpSocket::bind((client, 0)).await.unwrap();
+        socket.send_to(&Question::of(words).bytes(), dns(&agent)).await.unwrap();
+        let mut response = [0; 1232];
+        let len = tokio::time::timeout(TIMEOUT, socket.recv(&mut response)).await.unwrap().unwrap();
+        let answers = Message::from_vec(&response[..len]).unwrap().answers;
+        answers.iter().map(|record| record.data.to_string()).collect::<Vec<_>>()
+    };
+    // A shuffled list is in the right order once in six times.
+    for _ in 0..4 {
+        assert_eq!(nodes(&get(addr, "/v1/query/q/execute").await), ["a", "b", "c"], "from the agent's host");
+        for path in ["/v1/query/q/execute", "/v1/query/any/execute?near=_ip"] {
+            let proxied = send(addr, "GET", path, &[("X-Forwarded-For", "10.7.0.3, 192.0.2.1")], "").await;
+            assert_eq!(nodes(&proxied), ["c", "b", "a"], "{path}");
+        }
+        assert_eq!(addresses("127.0.0.2", &["q.query.consul"]).await, ["127.0.0.2", "10.7.0.3", "192.0.2.1"]);
+        let with_subnet = addresses("127.0.0.2", &["q.query.consul", "+subnet=10.0.0.0/8"]).await;
+        assert_eq!(with_subnet, ["10.7.0.3", "127.0.0.2", "192.0.2.1"]);
+    }
+}

@@ -1,0 +1,87 @@
+//! What a replicated store of 0.3.0 or later left on disk is served completely.
+
+use std::fs;
+use std::path::Path;
+
+use serde_json::Value;
+use tempfile::TempDir;
+use tidings_test_support::wait::until_async;
+
+use crate::support::cluster::agents::Agent;
+use crate::support::replicated::Cluster;
+use crate::support::web::{get, send_bytes};
+
+const STORED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored");
+
+fn copy_of(release: &str, data_dirs: &[&str]) -> TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    for name in data_dirs {
+        fs::create_dir(dir.path().join(name)).unwrap();
+        for file in fs::read_dir(Path::new(STORED).join(release).join(name)).unwrap().map(Result::unwrap) {
+            fs::copy(file.path(), dir.path().join(name).join(file.file_name())).unwrap();
+        }
+    }
+    dir
+}
+
+fn recorded(release: &str, name: &str) -> Value {
+    serde_json::from_slice(&fs::read(format!("{STORED}/{release}/answers/{name}.json")).unwrap()).unwrap()
+}
+
+#[tokio::test]
+async fn replicas_serve_the_store_and_restore_the_backup_of_0_3_0() {
+    serve_the_store_and_restore_the_backup("0.3.0").await;
+}
+
+#[tokio::test]
+async fn replicas_serve_the_store_and_restore_the_backup_of_0_4_0() {
+    serve_the_store_and_restore_the_backup("0.4.0").await;
+}
+
+async fn serve_the_store_and_restore_the_backup(release: &str) {
+    let mut cluster = Cluster::new(copy_of(release, &["a", "b", "c", "other"]), &[], "");
+    cluster.start("other", &[]);
+    ["a", "b", "c"].iter().for_each(|name| cluster.start(name, &["-store=3"]));
+    cluster.healthy();
+    for (path, name) in [("/v1/kv/?recurse", "keys"), ("/v1/session/list", "sessions")] {
+        assert_eq!(cluster.call(&cluster.client, "GET", path, "").await.json(), recorded(release, name));
+    }
+    let has_queries =
+        async || get(cluster.client.http, "/v1/query").await.json() == recorded(release, "queries");
+    until_async("the queries arrive from the store", has_queries).await;
+
+    cluster.put("app/name", "changed").await;
+    let backup = fs::read(format!("{STORED}/{release}/backup.snap")).unwrap();
+    let restored = send_bytes(cluster.client.http, "PUT", "/v1/snapshot", &[], &backup).await;
+    assert_eq!((restored.status, cluster.get("app/name").await.as_str()), (200, "shop"));
+}
+
+#[tokio::test]
+async fn an_agent_remembers_the_store_queries_and_checks_of_0_3_0() {
+    remember_the_store_queries_and_checks("0.3.0").await;
+}
+
+#[tokio::test]
+async fn an_agent_remembers_the_store_queries_and_checks_of_0_4_0() {
+    remember_the_store_queries_and_checks("0.4.0").await;
+}
+
+async fn remember_the_store_queries_and_checks(release: &str) {
+    let dir = copy_of(release, &["other"]);
+    let agent = Agent::start(dir.path(), "other", &[], &[]);
+    assert_eq!(get(agent.http, "/v1/query").await.json(), recorded(release, "queries"));
+    assert_eq!(get(agent.http, "/v1/kv/app/name").await.status, 500, "501 would mean that there is no store");
+    let checks = get(agent.http, "/v1/agent/checks").await.json();
+    assert_eq!([&checks["udp"]["Type"], &checks["tls"]["Type"]], ["udp", "tcp"]);
+    let services = get(agent.http, "/v1/agent/services").await.json();
+    assert_eq!(services["web"]["Port"], 443);
+    assert!(services.get("from-file").is_none(), "its file is not configured");
+}
+
+#[tokio::test]
+async fn a_service_that_a_client_registered_with_0_4_0_outlives_an_identical_definition_in_a_file() {
+    let dir = copy_of("0.4.0", &["other"]);
+    let agent = Agent::start(dir.path(), "other", &[], &[]);
+    let services = get(agent.http, "/v1/agent/services").await.json();
+    assert_eq!(Vec::from_iter(services.as_object().unwrap().keys()), ["from-both", "web"]);
+}

@@ -1,0 +1,3 @@
+//! Helpers of the `dns` tests that both programs use.
+
+pub(crate) mod client;

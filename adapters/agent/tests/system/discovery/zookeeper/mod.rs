@@ -1,0 +1,296 @@
+//! ZooKeeper as the store, also behind Exhibitor, and programs that use Curator.
+
+mod server;
+
+use std::path::Path;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use tempfile::TempDir;
+use tidings_client::discovery::{Discovery, Error, Registration, RegistrationStatus};
+use tidings_test_support::wait::until_async;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::{sleep, timeout};
+
+use self::server::{Server, has_jar, is_installed, java};
+use crate::discovery::suite::{self, Place, Trouble};
+use crate::support::{Process, is_here, own_addr};
+
+/// The longest anything is awaited.
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// TTL of records that must not expire during a test.
+const LONG: Duration = Duration::from_secs(30);
+
+/// One server, and what comes behind its address in the URL.
+struct Alone(Server, &'static str);
+
+impl Place for Alone {
+    fn discovery(&self) -> Discovery {
+        Discovery::open(&self.url().unwrap()).unwrap()
+    }
+
+    fn url(&self) -> Option<String> {
+        Some(format!("zookeeper://{}{}", self.0.addr, self.1))
+    }
+
+    fn suffer(&mut self, trouble: Trouble) -> bool {
+        match trouble {
+            Trouble::Stop => self.0.signal("STOP"),
+            Trouble::GoOn => self.0.signal("CONT"),
+            Trouble::Kill => self.0.kill(),
+            Trouble::Start => self.0.restart(false),
+            Trouble::StartEmpty => self.0.restart(true),
+        }
+        true
+    }
+}
+
+fn open(server: &Server, rest: &str) -> Discovery {
+    Discovery::open(&format!("zookeeper://{}{rest}", server.addr)).unwrap()
+}
+
+#[tokio::test]
+async fn zookeeper_is_a_store() {
+    if is_installed() {
+        suite::all(Alone(Server::alone(), "/tidings/test")).await;
+    }
+}
+
+/// A program with Curator.
+fn curator(classes: &Path, server: &Server, role: &str, name: &str) -> Process {
+    let mut command = java("java", &["curator-x-discovery", "curator-recipes"], classes);
+    Process::spawn(command.args(["Curator", &server.addr, role, "/apps", name]))
+}
+
+#[tokio::test]
+async fn curators_programs_and_ours_find_each_other_and_take_turns() {
+    if !is_installed()
+        || !is_here("javac", "-version", "default-jdk-headless")
+        || !has_jar("curator-recipes", "libcurator-recipes-java")
+        || !has_jar("curator-x-discovery", "libcurator-discovery-java")
+    {
+        return;
+    }
+    let classes: TempDir = tempfile::tempdir().unwrap();
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/Curator.java");
+    let mut compiler = java("javac", &["curator-x-discovery", "curator-recipes"], classes.path());
+    compiler.args(["-nowarn", "-encoding", "UTF-8", "-d"]).arg(classes.path()).arg(source);
+    assert!(compiler.status().unwrap().success());
+
+    let place = Alone(Server::alone(), "/apps?layout=curator");
+    suite::quiet(&place).await;
+    let (server, ours) = (&place.0, place.discovery());
+    let theirs = curator(classes.path(), server, "register", "web");
+    let mut watch = ours.watch("web");
+    let view = watch.wait_for_instances(1, TIMEOUT).await.unwrap();
+    let java = view.get("java").unwrap();
+    assert_eq!((java.addr().as_str(), java.attributes["größe"].as_str()), ("java.example:8080", "30"));
+
+    let web =
+        Registration::new("web", 80).id("rust").host("h").attribute("farbe", "blau").tag("new").ttl(LONG);
+    let web = ours.register(web).unwrap();
+    web.accepted().await.unwrap();
+    let (status, printed) = curator(classes.path(), server, "list", "web").end();
+    assert_eq!(status, Some(0), "{printed}");
+    for line in ["java java.example:8080 {größe=30}\n", "rust h:80 {farbe=blau}\n"] {
+        assert!(printed.contains(line), "{printed}");
+    }
+    theirs.signal("TERM");
+    until_async("Curator's program is gone", async || {
+        watch.view().get("java").is_none_or(|_| watch.view().available().len() == 1)
+    })
+    .await;
+
+    let election = ours.election("boss").proposal("rust").ttl(LONG);
+    let first = election.lead().await.unwrap();
+    let latch = curator(classes.path(), server, "latch", "boss");
+    until_async("both have a seat", async || server.nodes("/apps/boss/").len() == 2).await;
+    let next = tokio::spawn(async move { election.lead().await });
+    until_async("all have a seat", async || server.nodes("/apps/boss/").len() == 3).await;
+    assert_eq!(latch.printed(), "");
+    let token = first.token();
+    first.resign().await.unwrap();
+    until_async("Curator leads", async || latch.printed().contains("leads")).await;
+    let leader = ours.election("boss").observe().next().await.unwrap().unwrap().unwrap();
+    assert_eq!(leader.proposal, b"java");
+    latch.signal("TERM");
+    let next = timeout(TIMEOUT, next).await.unwrap().unwrap().unwrap();
+    assert!(token < leader.token && leader.token < next.token(), "{token} {leader:?} {next:?}");
+}
+
+/// What an Exhibitor answers to everything.
+async fn exhibitor(answer: Arc<Mutex<String>>) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let addr = listener.local_addr().unwrap();
+    tokio::spawn(async move {
+        while let Ok((mut stream, _)) = listener.accept().await {
+            let mut request = Vec::new();
+            while !request.ends_with(b"\r\n\r\n") && stream.read_buf(&mut request).await.unwrap_or(0) > 0 {}
+            let answer = answer.lock().unwrap().clone();
+            let (status, body) = answer.split_once('\n').unwrap();
+            let length = body.len();
+            let head = format!("HTTP/1.1 {status}\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n");
+            let _ = stream.write_all(format!("{head}{body}").as_bytes()).await;
+        }
+    });
+    format!("{addr}/exhibitor/v1/cluster/list")
+}
+
+#[tokio::test]
+async fn exhibitor_knows_the_servers() {
+    if !is_installed() {
+        return;
+    }
+    let answer = Arc::new(Mutex::new(String::new()));
+    let set_answer = |text: &str| text.clone_into(&mut answer.lock().unwrap());
+    let url = exhibitor(answer.clone()).await;
+    let discovery = Discovery::open(&format!("exhibitor://{url}?prefix=apps")).unwrap();
+    for (text, expected) in [
+        ("503 Service Unavailable\n", "is unavailable: it returned 503 Service Unavailable"),
+        ("404 Not Found\n", "rejected the request: it returned 404 Not Found"),
+        ("200 OK\n<html>", "rejected the request: the response is not a server list: "),
+        ("200 OK\n{\"servers\":[],\"port\":2181}", "is unavailable: it currently lists no ZooKeeper servers"),
+    ] {
+        set_answer(text);
+        let error = discovery.list("web").await.unwrap_err().to_string();
+        assert!(error.starts_with(&format!("http://{url} {expected}")), "{error}");
+    }
+
+    let mut server = Server::alone();
+    let (ip, port) = server.addr.split_once(':').unwrap();
+    set_answer(&format!("200 OK\n{{\"servers\":[\"{ip}\"],\"port\":{port}}}"));
+    let web = discovery.register(Registration::new("web", 80).host("h").ttl(LONG)).unwrap();
+    web.accepted().await.unwrap();
+    assert_eq!(open(&server, "/apps").list("web").await.unwrap().available().len(), 1);
+
+    // It is down, too, when its last list is needed.
+    set_answer("500 Internal Server Error\n");
+    server.kill();
+    server.restart(true);
+    let mut watch = discovery.watch("web");
+    watch.wait_for_instances(1, TIMEOUT).await.unwrap();
+}
+
+#[tokio::test]
+async fn what_makes_no_sense_is_named() {
+    for (url, expected) in [
+        ("zookeeper://", "is missing a server: use zookeeper://HOST:2181"),
+        ("zookeeper://a:b", r#""a:b" is not a valid address"#),
+        ("zookeeper://a/x/../y", "ZooKeeper does not allow '.' or '..'"),
+        ("zookeeper://a?layout=java", r#"unknown layout "java""#),
+        ("zookeeper://a?layuot=curator", r#"unknown parameter "layuot"; supported parameters: layout"#),
+        ("exhibitor://a", "exhibitor://HOST:8080/exhibitor/v1/cluster/list"),
+        ("exhibitor://me:s3cret@a/list", "do not accept a user or password"),
+    ] {
+        let error = Discovery::open(url).unwrap_err().to_string();
+        assert!(error.contains(expected) && !error.contains("s3cret"), "{url}: {error}");
+    }
+    let addr = own_addr();
+    let discovery = Discovery::open(&format!("zookeeper://me:s3cret@{addr}/apps")).unwrap();
+    let error = discovery.register(Registration::new("web", 80).id("😀")).unwrap_err().to_string();
+    assert_eq!(error, "the instance ID contains '😀', which ZooKeeper does not allow in node names");
+    let error = discovery.list("web").await.unwrap_err().to_string();
+    let expected = format!("zookeeper://{addr} is unavailable: dial tcp {addr}: connect: connection refused");
+    assert_eq!(error, expected);
+    assert!(!format!("{discovery:?}").contains("s3cret"));
+}
+
+#[tokio::test]
+async fn a_refusal_explains_what_to_do() {
+    if !is_installed() {
+        return;
+    }
+    let server = Server::alone();
+    let open = |user: &str| Discovery::open(&format!("zookeeper://{user}{}/apps", server.addr)).unwrap();
+    let owner = open("me:s3cret@");
+    let web = |id: &str| Registration::new("web", 80).host("h").id(id).ttl(LONG);
+    let own = owner.register(web("own")).unwrap();
+    own.accepted().await.unwrap();
+    for (user, expected) in [
+        ("", "add an authorized user to the URL, as in zookeeper://USER:PASSWORD@HOST"),
+        ("me:0ther@", "the user in the URL has no permission for /apps/web/"),
+    ] {
+        let other = open(user);
+        assert_eq!(other.list("web").await.unwrap().available().len(), 1, "all may read");
+        let refused = other.register(web("other")).unwrap();
+        let error = refused.accepted().await.unwrap_err().to_string();
+        assert!(
+            error.contains("rejected the request") && error.contains(expected) && !error.contains("0ther"),
+            "{error}"
+        );
+    }
+    // The seat of a leader would be free long before it knows.
+    let error = owner.election("boss").ttl(Duration::from_secs(3600)).lead().await.unwrap_err();
+    assert!(
+        matches!(error, Error::Refused { .. }) && error.to_string().contains("a TTL of at most 600 s"),
+        "{error}"
+    );
+}
+
+#[tokio::test]
+async fn limits_are_named() {
+    if !is_installed() {
+        return;
+    }
+    let server = Server::with_connections(2);
+    let discovery = open(&server, "/apps");
+    let web = discovery.register(Registration::new("web", 80).host("h").ttl(LONG)).unwrap();
+    web.accepted().await.unwrap();
+    // Sent, it would cut the connection of the service.
+    let large = discovery.election("boss").ttl(LONG).proposal(vec![b'x'; 2_000_000]);
+    let error = timeout(TIMEOUT, large.lead()).await.unwrap().unwrap_err();
+    assert!(matches!(&error, Error::Invalid(words) if words.contains("jute.maxbuffer")), "{error}");
+    assert!(matches!(*web.link().borrow(), RegistrationStatus::Up));
+
+    let _other = TcpStream::connect(&server.addr).await.unwrap();
+    // The server counts it a moment later, and then closes the next one.
+    let is_full = async || {
+        let Ok(mut next) = TcpStream::connect(&server.addr).await else { return true };
+        timeout(Duration::from_millis(300), next.read_u8()).await.is_ok()
+    };
+    while !is_full().await {}
+    let error = open(&server, "/apps").list("web").await.unwrap_err().to_string();
+    assert!(error.contains("maxClientCnxns"), "{error}");
+}
+
+#[tokio::test]
+async fn what_was_written_without_an_answer_does_not_stay() {
+    if !is_installed() {
+        return;
+    }
+    let (server, ttl) = (Server::alone(), Duration::from_secs(3));
+    let discovery = open(&server, "/apps");
+    // There is a connection, and requests go out on it.
+    let first = discovery.register(Registration::new("first", 80).host("h").ttl(ttl)).unwrap();
+    first.accepted().await.unwrap();
+    server.signal("STOP");
+    let candidate = discovery.election("boss").ttl(ttl);
+    let candidate = tokio::spawn(async move { candidate.lead().await });
+    let web = discovery.register(Registration::new("web", 80).host("h").ttl(ttl)).unwrap();
+    // Both have given up once at least.
+    sleep(ttl / 2).await;
+    server.signal("CONT");
+    let _leader = timeout(TIMEOUT, candidate).await.unwrap().unwrap().unwrap();
+    web.accepted().await.unwrap();
+    until_async("one seat is left", async || server.nodes("/apps/boss/").len() == 1).await;
+    until_async("one instance is left", async || server.nodes("/apps/web/").len() == 1).await;
+    // So does what is withdrawn while no server answers.
+    server.signal("STOP");
+    let _ = web.leave().await;
+    server.signal("CONT");
+    until_async("none is left", async || server.nodes("/apps/web/").is_empty()).await;
+}
+
+#[tokio::test]
+async fn a_server_without_the_others_confirms_no_leader() {
+    if !is_installed() {
+        return;
+    }
+    let servers = Server::ensemble(3);
+    let discovery = open(&servers[0], "/apps");
+    let leader = discovery.election("boss").ttl(Duration::from_secs(5)).lead().await.unwrap();
+    servers[1..].iter().for_each(|server| server.signal("STOP"));
+    // The one that is left does not know yet, and would answer whatever needs no others.
+    timeout(TIMEOUT, leader.lost()).await.unwrap();
+}

@@ -1,0 +1,4 @@
+//! The `dns` tests that need other programs, root or long timers.
+
+mod dig;
+mod resolvers;

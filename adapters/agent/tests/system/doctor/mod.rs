@@ -1,0 +1,3 @@
+//! The `doctor` tests that need other programs, root or long timers.
+
+mod etcd;
