@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::errors::reason;
 use crate::text::is_numeric;
+#[cfg(feature = "clients")]
 use crate::tls::Connection;
 
 /// How long an address may be silent until the next one is tried as well; RFC 8305, section 8.
@@ -120,6 +121,7 @@ pub async fn tcp(address: &str, deadline: Instant) -> Result<TcpStream, DialErro
 }
 
 /// Connects to a socket file.
+#[cfg(feature = "clients")]
 pub(crate) async fn connect_unix(path: &str) -> Result<Connection, DialError> {
     #[cfg(unix)]
     let connected = tokio::net::UnixStream::connect(path).await.map(|stream| Box::new(stream) as Connection);

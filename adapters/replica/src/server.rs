@@ -92,10 +92,11 @@ impl Member {
     /// # Errors
     /// Why the request must not be handled.
     fn admit(&self, sender: &str, envelope: &Envelope, request: &Request) -> Result<(), &'static str> {
-        let host = &self.shared.host;
         match (request, &envelope.stamp) {
             (Request::Report, _) => return Ok(()),
-            (_, Some(stamp)) if !bug!(host, NoHistoryCheck) => self.check_history(&stamp.history, request)?,
+            (_, Some(stamp)) if !bug!(self.shared.host, NoHistoryCheck) => {
+                self.check_history(&stamp.history, request)?
+            }
             _ => {}
         }
         let is_excluded = self.network.standing() == Standing::Excluded;
