@@ -2,7 +2,7 @@
 //! discovery through the same interfaces as HashiCorp Serf and Consul.
 //!
 //! Most users run this crate as a program: try `tidings agent -dev`, then `tidings members`. To join a cluster from
-//! Rust without an agent, use [`tidings-tokio`](tidings_tokio). To talk to a running agent, use
+//! Rust without an agent, use `tidings-tokio`. To talk to a running agent, use
 //! [`tidings-client`](tidings_client).
 //!
 //! You can also use this crate as a library, to embed a complete agent in a program or a test:

@@ -6,6 +6,8 @@ mod catalog;
 mod complete;
 mod consul_commands;
 mod doctor;
+#[cfg(test)]
+mod flag_help;
 mod handlers;
 mod help;
 mod kv;
@@ -55,7 +57,7 @@ struct Command {
     flag_style: fn(&[OsString]) -> FlagStyle,
     /// The flags, for manual pages and completions.
     #[cfg(test)]
-    flags: fn() -> Vec<packaging::flag_help::FlagHelp>,
+    flags: fn() -> Vec<flag_help::FlagHelp>,
     /// Runs the command with the arguments after its name, and returns the exit status.
     run: fn(&[OsString], &mut Terminal<'_>) -> u8,
 }
@@ -75,7 +77,7 @@ macro_rules! client {
             usage: flags::usage::<$flags>,
             flag_style: $flag_style,
             #[cfg(test)]
-            flags: packaging::flag_help::shown::<$flags>,
+            flags: flag_help::shown::<$flags>,
             run: |words, terminal| run_client(($flag_style)(words), words, terminal, $run),
         }
     };
@@ -89,7 +91,7 @@ const COMMANDS: &[Command] = &[
         usage: tidings_agent_config::Flags::usage,
         flag_style: |_| FlagStyle::Serf,
         #[cfg(test)]
-        flags: packaging::flag_help::of_agent,
+        flags: flag_help::of_agent,
         run: |words, _| tidings_agent_daemon::start::run(words),
     },
     client!(Own, blued::AppsFlags, blued::apps, "apps", "Lists the apps registered with the agent"),

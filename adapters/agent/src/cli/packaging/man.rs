@@ -3,9 +3,9 @@
 use std::fmt::Write as _;
 
 use super::super::Command;
+use super::super::flag_help::FlagHelp;
 use super::super::help::grouped;
 use super::super::version::VERSION;
-use super::flag_help::FlagHelp;
 
 /// How flags are written, on every page that has some.
 const GRAMMAR: &str = "Flags can be written with one or two dashes. Pass a value after an equals sign or as the next \

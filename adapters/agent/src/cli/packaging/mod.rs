@@ -5,7 +5,6 @@
 
 mod bash;
 mod fish;
-pub(super) mod flag_help;
 mod man;
 mod markdown;
 mod zsh;
@@ -14,9 +13,9 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use self::flag_help::FlagHelp;
 use super::COMMANDS;
 use super::complete::takes_names;
+use super::flag_help::FlagHelp;
 
 /// What a flag's value can be.
 #[derive(Clone, Copy, PartialEq, Eq)]

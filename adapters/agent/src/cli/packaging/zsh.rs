@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use super::super::Command;
-use super::flag_help::FlagHelp;
+use super::super::flag_help::FlagHelp;
 use super::{Values, groups, last_word, offered, takes_files, takes_names};
 
 const HEAD: &str = r#"#compdef tidings

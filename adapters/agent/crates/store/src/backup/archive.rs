@@ -3,7 +3,7 @@
 //! | file | contents |
 //! |---|---|
 //! | `meta.json` | [`Meta`]: the fields that Consul's command reads, and ours under `Tidings` |
-//! | `state.bin` | a [log](tidings_core::store::log) of the store, whose commits all have the backup's index |
+//! | `state.bin` | a [log] of the store, whose commits all have the backup's index |
 //! | `SHA256SUMS` | the checksums of both, as `sha256sum` writes them |
 
 use std::io::{self, Read, Write as _};
