@@ -35,6 +35,17 @@ pub(crate) enum Indexes {
     OfMoments,
 }
 
+/// A request that waits for a later line of its recording.
+struct BlockingQuery {
+    case: Value,
+    /// The recorded index that it waits on.
+    since: u64,
+    /// The same request without that index.
+    path: String,
+    body_before: String,
+    response: JoinHandle<Response>,
+}
+
 /// Recordings under way.
 pub(crate) struct Replay {
     indexes_are: Indexes,
@@ -83,7 +94,7 @@ impl Replay {
         let cases = recorded(recording);
         let place =
             |id: &str| cases.iter().position(|case| case["id"] == id).unwrap_or_else(|| panic!("{id}"));
-        let mut waiting: Vec<(Value, JoinHandle<Response>)> = Vec::new();
+        let mut waiting: Vec<BlockingQuery> = Vec::new();
         let mut target = Vec::new();
         for case in &cases[place(from)..=place(to)] {
             let id = case["id"].as_str().unwrap();
@@ -91,7 +102,7 @@ impl Replay {
                 match step.strip_prefix("ask ") {
                     Some(id) => {
                         let case = &cases[place(id)];
-                        waiting.push((case.clone(), tokio::spawn(self.send_case(case))));
+                        waiting.push(self.start_blocking(case).await);
                         target.push(id);
                     }
                     None => self.step(step).await,
@@ -111,43 +122,51 @@ impl Replay {
             let blocks = case["elapsed_s"].is_number() && case["path"].as_str().unwrap().contains("index=");
             if blocks && id.starts_with("cli-") && !id.ends_with("try-10") {
                 // Several clients at once: what it waits for is a later line.
-                waiting.push((case.clone(), tokio::spawn(self.send_case(case))));
+                waiting.push(self.start_blocking(case).await);
             } else if blocks && !id.starts_with("cli-") {
                 self.blocked(recording, case).await;
             } else {
                 let answer = self.send_case(case).await;
                 self.compare(recording, case, &answer);
             }
-            if waiting.iter().any(|(case, _)| case["id"] == id) {
+            if waiting.iter().any(|query| query.case["id"] == id) {
                 tokio::time::sleep(ARRIVAL).await;
             }
             // What has come about is answered before anything else happens.
-            for (case, answer) in std::mem::take(&mut waiting) {
-                if self.has_come(&case, &answer).await {
-                    self.compare(recording, &case, &answer.await.unwrap());
+            for query in std::mem::take(&mut waiting) {
+                if self.is_due(&query).await {
+                    self.compare(recording, &query.case, &query.response.await.unwrap());
                 } else {
-                    waiting.push((case, answer));
+                    waiting.push(query);
                 }
             }
         }
-        for (case, _) in waiting {
-            self.wrong.push(format!("{recording} {}: it waits for ever", case["id"]));
+        for query in waiting {
+            self.wrong.push(format!("{recording} {}: it waits for ever", query.case["id"]));
         }
     }
 
-    /// Whether there is what a request waits for.
-    async fn has_come(&self, case: &Value, answer: &JoinHandle<Response>) -> bool {
-        if self.indexes_are == Indexes::OfMoments {
-            // Only the answer itself shows it.
-            tokio::time::sleep(ARRIVAL / 4).await;
-            return answer.is_finished();
-        }
+    async fn start_blocking(&self, case: &Value) -> BlockingQuery {
         let (path, query) = case["path"].as_str().unwrap().split_once('?').unwrap();
         let (since, others): (Vec<_>, Vec<_>) = query.split('&').partition(|pair| pair.starts_with("index="));
-        let since = self.index(since[0].strip_prefix("index=").unwrap().parse().unwrap());
         let path = self.translated(&format!("{path}?{}", others.join("&")));
-        let now = send(self.target, "GET", &path, &[], "").await;
-        now.headers["x-consul-index"].parse::<u64>().unwrap() > since
+        BlockingQuery {
+            case: case.clone(),
+            since: since[0].strip_prefix("index=").unwrap().parse().unwrap(),
+            body_before: send(self.target, "GET", &path, &[], "").await.text(),
+            path,
+            response: tokio::spawn(self.send_case(case)),
+        }
+    }
+
+    /// Whether the change that a query waits for has happened. Its response may still be on the way.
+    async fn is_due(&self, query: &BlockingQuery) -> bool {
+        let now = send(self.target, "GET", &query.path, &[], "").await;
+        match self.indexes_are {
+            Indexes::OfChanges => now.headers["x-consul-index"].parse::<u64>().unwrap() > self.index(query.since),
+            // This index also advances for other keys.
+            Indexes::OfMoments => now.text() != query.body_before || query.response.is_finished(),
+        }
     }
 
     /// Plays the recordings of the store at depth, in the order in which they were made. Returns what
