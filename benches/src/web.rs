@@ -134,6 +134,17 @@ impl Connection {
         Ok(())
     }
 
+    /// The body of the last response, without the framing of chunks.
+    #[must_use]
+    pub fn body(&self) -> String {
+        let text = std::str::from_utf8(&self.buffer).unwrap_or_default();
+        let (start, body) = text.split_once("\r\n\r\n").unwrap_or_default();
+        match head(start.as_bytes()) {
+            Some((_, None, _)) => body.split("\r\n").skip(1).step_by(2).collect(),
+            _ => body.to_owned(),
+        }
+    }
+
     /// The head and body that came last.
     #[must_use]
     pub fn last(&self) -> &[u8] {

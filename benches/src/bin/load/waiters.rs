@@ -53,7 +53,7 @@ pub(crate) async fn wake(
     for mut waiter in waiters {
         let notify = notify.clone();
         tokio::spawn(async move {
-            let _ = notify.send(waiter.answer().await);
+            let _ = notify.send((waiter.answer().await, waiter));
         });
     }
     drop(notify);
@@ -70,8 +70,12 @@ pub(crate) async fn wake(
     let before = bench.server.usage()?.cpu;
     let start = Instant::now();
     changer.send("PUT", change.0, change.1).await.map_err(broken)?;
+    // Closing a connection costs as much as a response, and only some servers would get to it during the measurement.
+    let mut open = Vec::with_capacity(count);
     for _ in 0..count {
-        let answered = woken.recv().await.ok_or("a waiter was lost")?.map_err(broken)?;
+        let (answered, waiter) = woken.recv().await.ok_or("a waiter was lost")?;
+        let answered = answered.map_err(broken)?;
+        open.push(waiter);
         if answered.status != 200 || answered.index <= now.index {
             return Err(format!(
                 "a blocking query returned no change: status {}, index {}",
