@@ -348,6 +348,11 @@ impl trie::Record for Record {
         self.entry.digest
     }
 
+    #[inline]
+    fn prefetch(&self) {
+        core::hint::black_box(Arc::strong_count(&self.entry));
+    }
+
     fn live(&self) -> bool {
         true
     }

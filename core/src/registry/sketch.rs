@@ -64,6 +64,8 @@ pub const SYMBOLS_MAX: usize = 1 << 24;
 
 const CHECK_BITS: u32 = 20;
 const COUNT_BITS: u32 = 4;
+/// Digests that are added to new symbols together.
+const GROUP: usize = 256;
 const _: () = assert!(8 * SYMBOL_BYTES as u32 == u64::BITS + CHECK_BITS + COUNT_BITS);
 
 /// One coded symbol: of a set, or of the difference of two.
@@ -170,19 +172,50 @@ impl Sketch {
         }
         self.symbols.reserve_exact(to - from);
         self.symbols.resize(to, Symbol::default());
-        for item in items {
-            self.apply(item, from, 1);
+        let (mut items, mut group, mut walks) = (items.into_iter().fuse(), Vec::new(), Vec::new());
+        loop {
+            group.clear();
+            group.extend(items.by_ref().take(GROUP).map(|item| (item, 0)));
+            if group.is_empty() {
+                return;
+            }
+            group.iter_mut().for_each(|(item, hash)| *hash = keyed(self.key, *item));
+            if from == 0 {
+                group.iter().for_each(|(item, hash)| self.symbols[0].toggle(*item, *hash, 1));
+            }
+            let mut start = from;
+            while start < to {
+                walks.extend(group.iter().map(|(item, hash)| (*item, Walk::before(*hash, start), true)));
+                self.fill_window(&mut walks);
+                start = window_end(start + 1);
+            }
+        }
+    }
+
+    /// Takes each digest's walk to the end of its window. The walks advance in lockstep and without branches, so that the
+    /// CPU can overlap their square roots.
+    fn fill_window(&mut self, walks: &mut Vec<(u64, Walk, bool)>) {
+        while !walks.is_empty() {
+            walks.iter_mut().for_each(|(_, walk, is_inside)| *is_inside = walk.draw());
+            let mut kept = 0;
+            for index in 0..walks.len() {
+                let entry @ (.., is_inside) = walks[index];
+                walks[kept] = entry;
+                kept += usize::from(is_inside);
+            }
+            walks.truncate(kept);
+            walks.iter().for_each(|(item, walk, _)| self.symbols[walk.at()].toggle(*item, walk.hash, 1));
         }
     }
 
     /// Adds a digest to the symbols made so far. It must not be in the set.
     pub fn insert(&mut self, item: u64) {
-        self.apply(item, 0, 1);
+        self.apply(item, 1);
     }
 
     /// Removes a digest from the symbols made so far. It must be in the set.
     pub fn remove(&mut self, item: u64) {
-        self.apply(item, 0, -1);
+        self.apply(item, -1);
     }
 
     /// Appends the encoded symbols of this range, as far as they are made.
@@ -195,10 +228,10 @@ impl Sketch {
         }
     }
 
-    /// Adds or removes a digest in all of its symbols from `from` on, which is the start of a window.
-    fn apply(&mut self, item: u64, from: usize, by: i8) {
+    /// Adds or removes a digest in all of its symbols.
+    fn apply(&mut self, item: u64, by: i8) {
         let hash = keyed(self.key, item);
-        let mut walk = Walk::from(hash, from);
+        let mut walk = Walk::from(hash, 0);
         while let Some(symbol) = self.symbols.get_mut(walk.at()) {
             symbol.toggle(item, hash, by);
             walk.advance();

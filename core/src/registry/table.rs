@@ -55,7 +55,8 @@ pub(crate) struct Table {
     /// The hash seed of `records`.
     seed: u64,
     records: Trie<Record>,
-    tombstones: BTreeMap<Key, Tombstone>,
+    /// By position and key. Comparing positions reads no text.
+    tombstones: BTreeMap<(u64, Key), Tombstone>,
     /// The keys of `tombstones` in the order in which they expire.
     expiring: BTreeSet<(Time, Key)>,
     /// Memory that `records` take.
@@ -167,11 +168,13 @@ impl Table {
     }
 
     fn held(&self, key: &Key) -> CurrentEntry<'_> {
-        match (self.get(key), self.tombstones.get(key)) {
-            (Some(record), _) => CurrentEntry::Record(record),
-            (None, Some(tombstone)) => CurrentEntry::Deletion(tombstone.stamp),
-            (None, None) => CurrentEntry::Nothing,
+        let position = key.hash(self.seed);
+        if let Some(record) = self.records.get(position, key) {
+            return CurrentEntry::Record(record);
         }
+        self.tombstones
+            .get(&(position, key.clone()))
+            .map_or(CurrentEntry::Nothing, |it| CurrentEntry::Deletion(it.stamp))
     }
 
     /// The latest update of a key that is known.
@@ -194,7 +197,7 @@ impl Table {
 
     /// Every deletion that is remembered.
     pub(crate) fn deletions(&self) -> impl Iterator<Item = Update> {
-        self.tombstones.iter().map(|(key, tombstone)| Update::Delete(key.clone(), tombstone.stamp))
+        self.tombstones.iter().map(|((_, key), tombstone)| Update::Delete(key.clone(), tombstone.stamp))
     }
 
     /// Digests of the records that there is still no room for. They count as held when tables are compared,
@@ -277,10 +280,13 @@ impl Table {
     }
 
     fn take_in(&mut self, update: Update, until: Time, limits: Limits) -> MergeResult {
-        if update.stamp().generation < self.floor(&update.key().owner) {
+        let (held, generation) = (self.held(update.key()), update.stamp().generation);
+        // No record below the floor is held, which often saves looking the floor up.
+        let is_above_floor = matches!(held, CurrentEntry::Record(it) if it.stamp().generation <= generation);
+        if !is_above_floor && generation < self.floor(&update.key().owner) {
             return self.newer_than(&update).map_or(MergeResult::Known, MergeResult::Stale);
         }
-        match precedence(&update, self.held(update.key())) {
+        match precedence(&update, held) {
             Ordering::Less => self.latest(update.key()).map_or(MergeResult::Known, MergeResult::Stale),
             Ordering::Equal => MergeResult::Known,
             Ordering::Greater => match update {
@@ -306,7 +312,8 @@ impl Table {
     }
 
     fn put(&mut self, record: Record, limits: Limits) -> MergeResult {
-        let old = self.get(record.key()).cloned();
+        let position = crate::trie::Record::hash(&record);
+        let old = self.records.get(position, record.key()).cloned();
         let (held, bytes) = (old.as_ref().map(Record::bytes), record.bytes());
         if !self.make_room(&record.key().owner, limits, held, bytes) {
             // The version held before is out of date now.
@@ -314,8 +321,8 @@ impl Table {
             self.refuse(&record);
             return MergeResult::Full;
         }
-        self.refused.remove(&crate::trie::Record::hash(&record));
-        self.remove_tombstone(record.key());
+        self.refused.remove(&position);
+        self.remove_tombstone(position, record.key());
         if record.key().kind == Kind::Service {
             self.latest_registration = self.latest_registration.max(record.registered_at());
         }
@@ -429,10 +436,11 @@ impl Table {
     }
 
     fn insert_tombstone(&mut self, key: Key, stamp: Stamp, until: Time) -> MergeResult {
-        self.remove_tombstone(&key);
-        self.refused.remove(&key.hash(self.seed));
+        let position = key.hash(self.seed);
+        self.remove_tombstone(position, &key);
+        self.refused.remove(&position);
         let old = self.take_out(&key);
-        self.tombstones.insert(key.clone(), Tombstone { stamp, until });
+        self.tombstones.insert((position, key.clone()), Tombstone { stamp, until });
         self.expiring.insert((until, key));
         while self.tombstones.len() > self.limits.tombstones {
             self.drop_oldest_tombstone();
@@ -440,15 +448,17 @@ impl Table {
         MergeResult::Applied(old)
     }
 
-    fn remove_tombstone(&mut self, key: &Key) {
-        if let Some(tombstone) = self.tombstones.remove(key) {
+    fn remove_tombstone(&mut self, position: u64, key: &Key) {
+        if !self.tombstones.is_empty()
+            && let Some(tombstone) = self.tombstones.remove(&(position, key.clone()))
+        {
             self.expiring.remove(&(tombstone.until, key.clone()));
         }
     }
 
     fn drop_oldest_tombstone(&mut self) {
         if let Some((_, key)) = self.expiring.pop_first() {
-            let tombstone = self.tombstones.remove(&key);
+            let tombstone = self.tombstones.remove(&(key.hash(self.seed), key));
             debug_assert!(tombstone.is_some(), "both collections change together");
         }
     }
@@ -464,10 +474,12 @@ impl Table {
     pub(crate) fn forget(&mut self, owner: &str) {
         self.take_out_where(owner, |_| true);
         // Many owners may be forgotten at once, so no step passes over the deletions of others.
-        let first = Key { owner: owner.into(), node: "".into(), kind: Kind::Node, id: "".into() };
-        let deleted = self.tombstones.range(&first..).map(|(key, _)| key);
-        let deleted: Vec<Key> = deleted.take_while(|key| key.owner == first.owner).cloned().collect();
-        deleted.iter().for_each(|key| self.remove_tombstone(key));
+        let start = owner_position(self.seed, owner);
+        let least = Key { owner: "".into(), node: "".into(), kind: Kind::Node, id: "".into() };
+        let deleted = self.tombstones.range((start, least)..).map(|(at, _)| at);
+        let deleted = deleted.take_while(|(position, _)| *position <= start | u64::from(u32::MAX));
+        let deleted: Vec<(u64, Key)> = deleted.filter(|(_, key)| *key.owner == *owner).cloned().collect();
+        deleted.iter().for_each(|(position, key)| self.remove_tombstone(*position, key));
         self.forget_refused(owner);
         self.restore_owner(owner);
     }

@@ -63,6 +63,8 @@ fn merge<'a, R: Record>(
             (None, None) => return,
             (Some(_), None) => Ordering::Less,
             (None, Some(_)) => Ordering::Greater,
+            // Most records are shared, and reading their keys would miss the cache.
+            (Some(x), Some(y)) if core::ptr::eq(x.key(), y.key()) => Ordering::Equal,
             (Some(x), Some(y)) => x.hash().cmp(&y.hash()).then_with(|| x.key().cmp(y.key())),
         };
         match order {

@@ -36,6 +36,7 @@ impl<R: Record> Edit<'_, R> {
 
     /// Applies the edit to a leaf. Returns the new records, or `None` if `records` was updated in place.
     fn apply_to(self, records: &mut Arc<[R]>) -> Option<Arc<[R]>> {
+        records.iter().for_each(R::prefetch);
         match self {
             Edit::Put(record, replaced) => match search(records, record.hash(), record.key()) {
                 Ok(at) => {
@@ -124,6 +125,9 @@ impl<R: Record> Inner<R> {
             return;
         }
         let shrinks = new_sum.count < old.sum.count;
+        if Arc::strong_count(&self.children) > 1 {
+            self.children.iter().for_each(|child| child.node.prefetch());
+        }
         let child = &mut Arc::make_mut(&mut self.children)[block.index];
         child.apply(depth + SLOT_BITS, edit, change, pool.as_deref_mut());
         if shrinks {

@@ -69,6 +69,10 @@ pub trait Record: Clone + PartialEq {
     fn marked(&self) -> bool {
         false
     }
+
+    /// Loads what a clone will write to. Plain loads overlap their cache misses, and atomic increments do not.
+    #[doc(hidden)]
+    fn prefetch(&self) {}
 }
 
 /// A copy-on-write set of records, such as cluster members, ordered by the hash of each record's key and then by the

@@ -160,6 +160,15 @@ impl<R> Node<R> {
         }
     }
 
+    /// See [`Record::prefetch`].
+    pub(super) fn prefetch(&self) {
+        core::hint::black_box(match self {
+            Node::Empty => 0,
+            Node::Leaf(records) => Arc::strong_count(records),
+            Node::Inner(inner) => Arc::strong_count(&inner.children),
+        });
+    }
+
     /// See [`super::Trie::heap_bytes`].
     pub(super) fn heap_bytes(&self, first_visit: &mut dyn FnMut(usize) -> bool) -> usize {
         /// An `Arc` keeps two counters before its contents.

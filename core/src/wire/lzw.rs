@@ -95,7 +95,15 @@ fn decode_with(starts: &mut [u32], input: &[u8], out: &mut Vec<u8>, max: usize) 
 /// appended: a code may be used while it is being defined.
 fn copy(out: &mut Vec<u8>, start: usize, len: usize) {
     let end = start + len;
-    if end <= out.len() {
+    if let Some(&block) = out[start..]
+        .first_chunk::<16>()
+        .filter(|block| len <= block.len() && out.capacity() - out.len() >= block.len())
+    {
+        // Most strings are short, and a copy of a fixed size needs no call.
+        let total = out.len() + len;
+        out.extend_from_slice(&block);
+        out.truncate(total);
+    } else if end <= out.len() {
         out.extend_from_within(start..end);
     } else {
         debug_assert_eq!(end, out.len() + 1);

@@ -94,9 +94,13 @@ impl<T: HasSortKey + ?Sized> PartialOrd for Sorted<T> {
 
 impl<T: HasSortKey + ?Sized> Ord for Sorted<T> {
     fn cmp(&self, other: &Self) -> Ordering {
-        // Two of the three texts are often empty, which needs no call to `memcmp`.
+        // Two of the three texts are often empty or shared, which needs no call to `memcmp`.
         let compare = |(own, other): (&str, &str)| {
-            if own.is_empty() || other.is_empty() { own.len().cmp(&other.len()) } else { own.cmp(other) }
+            if own.is_empty() || other.is_empty() || own.as_ptr() == other.as_ptr() {
+                own.len().cmp(&other.len())
+            } else {
+                own.cmp(other)
+            }
         };
         let mut parts = self.0.sort_key().into_iter().zip(other.0.sort_key()).map(compare);
         parts.find(|order| order.is_ne()).unwrap_or(Ordering::Equal)

@@ -27,7 +27,7 @@ fn window_start(symbol: usize) -> usize {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Walk {
     /// The keyed hash of the digest.
-    hash: u64,
+    pub(super) hash: u64,
     /// The generator of this window.
     state: u64,
     /// The symbol it stands at; [`usize::MAX`] behind the last one.
@@ -40,8 +40,7 @@ impl Walk {
     /// Stands at the first symbol at or after `start`, which is the start of a window.
     pub(super) fn from(hash: u64, start: usize) -> Self {
         debug_assert_eq!(window_start(start), start, "a walk starts with a window");
-        let mut walk = Walk { hash, state: 0, at: 0, end: 0 };
-        walk.enter(start);
+        let mut walk = Walk::before(hash, start);
         if start > 0 {
             walk.advance();
         }
@@ -65,20 +64,33 @@ impl Walk {
     /// Goes to the next symbol.
     pub(super) fn advance(&mut self) {
         while self.at < SYMBOLS_MAX {
-            self.state = mix(self.state, 1);
-            // In (0, 1]. The square root of IEEE 754 is exact to the last bit, and so is all else
-            // here: every machine draws the same. With a chance of 1 the root is `at + 1.5`
-            // itself, so no rounding can lead back.
-            let chance = ((self.state >> 11) + 1) as f64 / (1_u64 << 53) as f64;
-            let at = self.at as f64;
-            let last_missed = libm::sqrt((at + 1.0) * (at + 2.0) / chance + 0.25) - 1.5;
-            if last_missed + 1.0 < self.end as f64 {
-                self.at = last_missed as usize + 1;
+            if self.draw() {
                 return;
             }
             self.enter(self.end);
         }
         self.at = usize::MAX;
+    }
+
+    /// Stands just before the first symbol of the window at `start`, or at symbol 0, which every digest falls into.
+    pub(super) fn before(hash: u64, start: usize) -> Self {
+        let mut walk = Walk { hash, state: 0, at: 0, end: 0 };
+        walk.enter(start);
+        walk
+    }
+
+    /// Goes to the next symbol of this window. If there is none, returns `false` and stands nowhere.
+    #[inline]
+    pub(super) fn draw(&mut self) -> bool {
+        self.state = mix(self.state, 1);
+        // In (0, 1]. The square root of IEEE 754 is exact to the last bit, and so is all else
+        // here: every machine draws the same. With a chance of 1 the root is `at + 1.5`
+        // itself, so no rounding can lead back.
+        let chance = ((self.state >> 11) + 1) as f64 / (1_u64 << 53) as f64;
+        let at = f64::from(self.at as u32);
+        let last_missed = libm::sqrt((at + 1.0) * (at + 2.0) / chance + 0.25) - 1.5;
+        self.at = (last_missed as u32).wrapping_add(1) as usize;
+        last_missed + 1.0 < f64::from(self.end as u32)
     }
 
     /// Restarts at a window: at symbol 0, or just before the first of a later one.
