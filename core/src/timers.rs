@@ -117,6 +117,10 @@ pub(crate) enum Key {
     RepeatLeave,
     /// This leaving node looks for more peers to take its records.
     Handover,
+    /// The root of the tree sends the catalog changes that it has collected.
+    Batch,
+    /// Changes that should have arrived in a batch have not.
+    ExpectedBatch,
     /// No cluster has found this node, which is its own only seed.
     FirstMember,
     /// An outgoing request times out before its turn has come.

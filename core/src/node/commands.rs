@@ -34,6 +34,7 @@ impl Node {
             }
             Command::Leave => return self.leave(token),
             Command::AnnounceRestart => {
+                registry.iter_mut().for_each(|it| it.flush_batches(cx, swim));
                 swim.announce_restart(cx);
                 if cx.timers.is_set(&Key::Heartbeat) {
                     // The next run then knows its exact downtime.

@@ -393,6 +393,8 @@ impl Node {
             Key::Removals => serf.on_removals(cx, swim),
             Key::StuckLeaving(name) => serf.on_stuck_leaving(cx, swim, &name),
             Key::RepeatLeave => serf.repeat_leave_intent(cx, swim),
+            Key::Batch => registry.iter_mut().for_each(|it| it.send_batches(cx, swim)),
+            Key::ExpectedBatch => registry.iter_mut().for_each(|it| it.on_batch_overdue(cx, swim)),
             Key::Handover => registry.iter_mut().for_each(|it| it.on_handover_tick(cx, swim)),
             Key::FirstMember => registry.iter_mut().for_each(|it| it.on_first_member_due(swim)),
             Key::WaitingRequest(number) => requests.iter_mut().for_each(|it| it.on_wait_over(cx, number)),

@@ -10,6 +10,7 @@ use super::anti_entropy::handover::Handover;
 use super::check::Health;
 use super::command::{RegistryCommand, RegistryError};
 use super::encoding::RECORD_MAX;
+use super::gossip::batches::Batches;
 use super::gossip::fetches::{Fetches, TO_FETCH_MAX};
 use super::gossip::held_back::{HELD_BACK_MAX, HeldBack};
 use super::interner::Interner;
@@ -49,6 +50,7 @@ pub(crate) struct Registry {
     journal: Option<Journal>,
     pub(super) held_back: HeldBack,
     pub(super) fetches: Fetches,
+    pub(super) batches: Batches,
     pub(super) sync: Sync,
     pub(super) remote: RemoteWrites,
     pub(super) orphans: Option<Box<Orphans>>,
@@ -75,6 +77,10 @@ pub(super) struct Sync {
     pub(super) returned: Option<Text>,
     /// Sessions still to follow one that brought many records.
     pub(super) follow_ups: u32,
+    /// Ring successors that are owed a session, because this node has more new records than it could gossip.
+    pub(super) pushes: Vec<SocketAddr>,
+    /// A session has been put off because of a large transfer.
+    pub(super) has_postponed: bool,
     /// This node is its own only seed and no cluster has found it, so it has nothing to fetch.
     pub(super) is_first_member: bool,
     /// Set once this node is leaving.
@@ -110,6 +116,7 @@ impl Registry {
             journal: config.durable.then(Journal::new),
             held_back: HeldBack::default(),
             fetches: Fetches::default(),
+            batches: Batches::default(),
             sync: Sync::default(),
             remote: RemoteWrites::default(),
             orphans: None,

@@ -18,18 +18,21 @@
 //! that has nothing left to send closes. Updates travel in frames of bounded size; only a few may be on
 //! their way before the other side has confirmed one.
 
-use alloc::collections::{BTreeMap, VecDeque};
+mod outgoing;
+
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
+use self::outgoing::Outgoing;
 use super::anti_entropy::baseline::Baseline;
-use super::anti_entropy::frames::{FRAME_FILL, Frame, NEED_PER_FRAME, read_timed_updates, read_updates};
+use super::anti_entropy::frames::{Frame, NEED_PER_FRAME, read_timed_updates, read_updates};
 use super::anti_entropy::receipt::Receipt;
 use super::interner::Interner;
 use super::record::{Record, Update};
 use super::sketch::{Decoder, Difference, Sketch, SketchError};
-use super::table::Table;
+use super::table::{FULL_KEY, Table};
 use crate::error::{Malformed, Refusal};
 use crate::time::Time;
 use crate::wire::message::malformed;
@@ -44,6 +47,8 @@ const SYMBOLS_MAX: usize = 1 << 17;
 const NEED_MAX: usize = SYMBOLS_MAX;
 /// Both sides send everything where one has so many times the records of the other.
 const UNEVEN: usize = 8;
+/// A session that may bring this many records is a large transfer.
+const LARGE: usize = 1024;
 /// Frames of updates that may be on their way before the other side has confirmed one.
 const WINDOW: usize = 4;
 
@@ -61,6 +66,14 @@ pub(crate) struct SyncSession {
     replies: Vec<Update>,
     /// How many of the received updates were new.
     pub(crate) applied: usize,
+    /// There were too many of those to gossip.
+    pub(crate) exceeds_gossip: bool,
+    /// How many more records this side has than the dialing side. Zero on that side.
+    surplus: isize,
+    /// Symbols sent or received so far.
+    symbols: usize,
+    /// When the last frame arrived.
+    pub(crate) last_frame: Time,
     /// When the session is cut off; `None` until the first frame has arrived.
     pub(crate) until: Option<Time>,
     /// The other side waits for a frame of updates, even if it is empty.
@@ -69,13 +82,15 @@ pub(crate) struct SyncSession {
     halfway: bool,
     /// The peer opened this session to compare all records, not to fetch some.
     pub(crate) has_accepted_comparison: bool,
+    /// This side dialed to compare the records of absent owners too.
+    pub(crate) includes_absent: bool,
     /// The peer's address, once it has sent a frame.
     pub(crate) peer: Option<SocketAddr>,
     /// The peer has not finished its own first sync.
     pub(crate) is_peer_incomplete: bool,
     /// The first message, until the stream is connected.
     opening: Option<Vec<u8>>,
-    /// Only on the dialing side of a handover.
+    /// Only on the dialing side of a handover, and only if the peer can confirm it.
     pub(crate) receipt: Option<Receipt>,
     /// How long the properties in the last frame have left, by digest.
     pub(crate) times_left: BTreeMap<u64, Duration>,
@@ -87,8 +102,6 @@ enum Role {
     /// Dialled to compare all records.
     Dialler {
         sketch: Sketch,
-        /// Symbols sent so far.
-        sent: usize,
         /// Digests of the records that the other side has requested so far.
         needed: Vec<u64>,
     },
@@ -123,56 +136,6 @@ enum Phase {
     Over,
 }
 
-/// Updates being sent, frame by frame.
-#[derive(Clone, Debug, Default)]
-struct Outgoing {
-    /// All records of this baseline, from rank `at` on.
-    all: Baseline,
-    at: usize,
-    /// Sent after them.
-    list: VecDeque<Update>,
-    /// Frames that may be sent now.
-    credit: usize,
-}
-
-impl Outgoing {
-    fn new(all: Baseline, list: impl IntoIterator<Item = Update>) -> Self {
-        Outgoing { all, at: 0, list: list.into_iter().collect(), credit: WINDOW }
-    }
-
-    fn peek(&self) -> Option<Update> {
-        let next = self.all.next(self.at).map(|(_, record)| Update::Put(record.clone()));
-        next.or_else(|| self.list.front().cloned())
-    }
-
-    fn advance(&mut self) {
-        match self.all.next(self.at) {
-            Some((rank, _)) => self.at = rank + 1,
-            None => {
-                // Behind the last record, the next look costs nothing.
-                self.at = self.all.end();
-                self.list.pop_front();
-            }
-        }
-    }
-
-    /// The updates of the next frame, and whether they are the last.
-    fn next_frame(&mut self, time_left: TimeLeft<'_>) -> (Vec<u8>, bool) {
-        let mut frame = Vec::new();
-        while let Some(update) = self.peek() {
-            let before = frame.len();
-            let left = if let Update::Put(record) = &update { time_left(record) } else { None };
-            update.encode_timed(left, &mut frame);
-            if before > 0 && frame.len() > FRAME_FILL {
-                frame.truncate(before);
-                return (frame, false);
-            }
-            self.advance();
-        }
-        (frame, true)
-    }
-}
-
 impl SyncSession {
     fn new(role: Role, phase: Phase, baseline: Baseline) -> Self {
         SyncSession {
@@ -182,10 +145,15 @@ impl SyncSession {
             outgoing: Outgoing::default(),
             replies: Vec::new(),
             applied: 0,
+            exceeds_gossip: false,
+            surplus: 0,
+            symbols: 0,
+            last_frame: Time::ZERO,
             until: None,
             awaited: false,
             halfway: false,
             has_accepted_comparison: false,
+            includes_absent: false,
             peer: None,
             is_peer_incomplete: false,
             opening: None,
@@ -203,8 +171,13 @@ impl SyncSession {
         sketch.encode(0..SYMBOLS_FIRST, &mut symbols);
         let records = u32::try_from(baseline.len()).unwrap_or(u32::MAX);
         let hello = Frame::Hello { key, records, symbols: &symbols }.encode();
-        let role = Role::Dialler { sketch, sent: SYMBOLS_FIRST, needed: Vec::new() };
-        SyncSession { opening: Some(hello), ..Self::new(role, Phase::Comparing, baseline) }
+        let role = Role::Dialler { sketch, needed: Vec::new() };
+        SyncSession {
+            opening: Some(hello),
+            includes_absent: key == FULL_KEY,
+            symbols: SYMBOLS_FIRST,
+            ..Self::new(role, Phase::Comparing, baseline)
+        }
     }
 
     /// The dialling side of a session that fetches the records of these deletions' keys.
@@ -228,6 +201,13 @@ impl SyncSession {
 
     pub(crate) const fn has_connected(&self) -> bool {
         self.opening.is_none()
+    }
+
+    /// Whether this side may be about to receive many records. Each record that only this side has explains up to two
+    /// symbols.
+    pub(crate) fn is_large(&self) -> bool {
+        self.applied >= LARGE
+            || (self.symbols / 2).saturating_add_signed(self.surplus.saturating_neg()) >= LARGE
     }
 
     /// Whether nothing is lost if the stream ends now.
@@ -279,6 +259,7 @@ impl SyncSession {
             // The credit crossed the last frame on its way.
             (Frame::Credit, _) => {}
             (Frame::Incomplete, _) => self.is_peer_incomplete = true,
+            (Frame::Full, _) => self.receipt = None,
             (frame, Phase::Comparing) => self.on_comparing(frame, table, texts, out)?,
             _ => return Err(UNEXPECTED),
         }
@@ -293,15 +274,15 @@ impl SyncSession {
         out: &mut Vec<Vec<u8>>,
     ) -> Result<(), Refusal> {
         match (frame, &mut self.role) {
-            (Frame::More(count), Role::Dialler { sketch, sent, .. }) => {
-                let end = *sent + usize::from(count).min(SYMBOLS_PER_FRAME);
+            (Frame::More(count), Role::Dialler { sketch, .. }) => {
+                let end = self.symbols + usize::from(count).min(SYMBOLS_PER_FRAME);
                 if end > SYMBOLS_MAX {
                     return Err(UNEXPECTED);
                 }
                 sketch.grow(end, self.baseline.digests());
                 let mut symbols = Vec::new();
-                sketch.encode(*sent..end, &mut symbols);
-                *sent = end;
+                sketch.encode(self.symbols..end, &mut symbols);
+                self.symbols = end;
                 out.push(Frame::Symbols(&symbols).encode());
                 Ok(())
             }
@@ -325,6 +306,7 @@ impl SyncSession {
                 self.has_accepted_comparison = true;
                 self.baseline = Baseline::new(table, key);
                 let (here, there) = (self.baseline.len(), records as usize);
+                self.surplus = here.wrapping_sub(there) as isize;
                 if UNEVEN * here.min(there) <= here.max(there) {
                     self.need_all(out);
                     return Ok(());
@@ -357,6 +339,7 @@ impl SyncSession {
             Ok(false) if symbols.is_empty() => return Err(UNEXPECTED),
             Ok(false) => {
                 let had = decoder.received();
+                self.symbols = had;
                 // Small steps while symbols beyond the last one needed are the greater part of the cost,
                 // larger ones later, which save round trips.
                 let step = if had < 128 { had / 4 } else { had / 2 };

@@ -3,6 +3,7 @@
 
 mod bench;
 mod check;
+mod churn;
 mod compare;
 mod detect;
 mod explain;

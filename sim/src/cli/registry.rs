@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 
+use super::churn::Churn;
 use super::{Failure, print_line};
 use crate::registry::scenario::{Measured, Scenario, Story};
 
@@ -32,6 +33,8 @@ enum ScenarioArgs {
         #[arg(long, default_value_t = 10)]
         changes: u32,
     },
+    /// Replace instances at a steady rate, and measure the traffic and the delay.
+    Churn(Churn),
     /// Partition the network, change instances on both sides, and then heal the partition.
     Partition {
         /// Number of hosts to cut off. Defaults to 100, or half the cluster if it has fewer than 200 hosts. Cutting off
@@ -62,7 +65,9 @@ enum ScenarioArgs {
 
 impl Registry {
     pub(super) fn run(&self) -> Result<(), Failure> {
+        let (members, services) = (self.members as usize, self.services as usize);
         let story = match self.story {
+            ScenarioArgs::Churn(churn) => return churn.run(members, services, self.seed),
             ScenarioArgs::Spread { changes } => Story::Spread { changes: changes as usize },
             ScenarioArgs::Partition { hosts, lasts, changes } => {
                 Story::Partition { hosts: self.some_hosts(hosts)?, lasts, changes: changes as usize }
@@ -80,7 +85,6 @@ impl Registry {
             }
             ScenarioArgs::Storm { hosts } => Story::Storm { hosts: self.some_hosts(hosts)? },
         };
-        let (members, services) = (self.members as usize, self.services as usize);
         let measured = Scenario { members, services, story }.measure(self.seed);
         print_line(format_args!("{members} hosts, {services} instances, {story:?}"));
         print_line(in_words(&measured));

@@ -142,6 +142,20 @@ fn leaves_restarts_and_ttls_keep_their_promises() {
 }
 
 #[test]
+fn a_peer_without_room_for_the_writes_does_not_confirm_a_leave() {
+    for (records_max, expected) in [(10, Err(CommandError::LeaveUnconfirmed)), (100, Ok(Reply::Done))] {
+        let plan = Cluster::lan(2)
+            .registry()
+            .alone()
+            .configure(|_, config| config.registry.records_max = records_max);
+        let mut cluster = plan.start();
+        cluster.join(1, &[0]);
+        (0..20).for_each(|key| _ = cluster.run(secs(1)).command(0, set(key, Some(""))));
+        assert_eq!(cluster.ask(0, Command::Leave), expected);
+    }
+}
+
+#[test]
 fn a_leave_behind_a_partition_fails_in_bounded_time_if_it_loses_writes() {
     for (cut_for, has_writes) in [(0, true), (60, true), (0, false)] {
         let mut cluster = start(0, None);

@@ -8,6 +8,7 @@ mod adoption;
 mod catalog;
 mod channels;
 mod datacenters;
+mod deploys;
 mod detection;
 mod doctor;
 mod duplicates;

@@ -12,6 +12,8 @@
 //! | 7 updates, the last | updates, perhaps none | both |
 //! | 8 credit | nothing: a frame of updates was taken in, and another one may be sent | both |
 //! | 8 incomplete | the byte 1: the sender's own first sync is in progress. Version 0.3.0 ignores it as a late credit | the accepter, first |
+//! | 8 full | the byte 2: the sender counts records as held that it had no room for. Version 0.4.0 ignores it | the accepter, first |
+//! | 8 busy | the byte 3: the sender ends this session because of a large transfer. Version 0.4.0 ignores it | both, last |
 //! | 9 fetch | keys with stamps (in a deletion's form) | the dialler |
 //! | 10 write | records to be written about the accepter, or the deletion of one | the dialler |
 //! | 11 written | why not (text); empty: it is in force | the accepter |
@@ -56,6 +58,8 @@ pub(crate) enum Frame<'a> {
     Updates { updates: &'a [u8], last: bool },
     Credit,
     Incomplete,
+    Full,
+    Busy,
     Fetch(&'a [u8]),
     Write(&'a [u8]),
     Written(&'a [u8]),
@@ -74,6 +78,8 @@ impl<'a> Frame<'a> {
             Frame::Updates { updates, last } => (if last { UPDATES_LAST } else { UPDATES }, updates),
             Frame::Credit => (CREDIT, &[][..]),
             Frame::Incomplete => (CREDIT, &[1][..]),
+            Frame::Full => (CREDIT, &[2][..]),
+            Frame::Busy => (CREDIT, &[3][..]),
             Frame::Fetch(keys) => (FETCH, keys),
             Frame::Write(updates) => (WRITE, updates),
             Frame::Written(text) => (WRITTEN, text),
@@ -99,6 +105,8 @@ impl<'a> Frame<'a> {
             NEED_ALL => Frame::NeedAll,
             UPDATES | UPDATES_LAST => Frame::Updates { updates: body, last: kind == UPDATES_LAST },
             CREDIT if body == [1] => Frame::Incomplete,
+            CREDIT if body == [2] => Frame::Full,
+            CREDIT if body == [3] => Frame::Busy,
             CREDIT => Frame::Credit,
             FETCH => Frame::Fetch(body),
             WRITE => Frame::Write(body),
@@ -143,6 +151,8 @@ mod tests {
     fn frames_are_read_as_they_were_written() {
         for frame in [
             Frame::Incomplete,
+            Frame::Full,
+            Frame::Busy,
             Frame::Hello { key: 7, records: 100_000, symbols: b"symbols" },
             Frame::More(513),
             Frame::Symbols(b"abc"),

@@ -1,6 +1,7 @@
 //! Repairs what gossip has missed, by comparing records with one member at a time.
 
 pub(crate) mod baseline;
+mod bulk;
 pub(crate) mod frames;
 pub(crate) mod handover;
 pub(crate) mod receipt;

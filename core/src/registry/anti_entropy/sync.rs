@@ -11,6 +11,7 @@ use core::time::Duration;
 
 use bytes::BytesMut;
 
+use super::bulk::PUSH_DELAY;
 use super::frames::Frame;
 use crate::context::Context;
 use crate::event::Event;
@@ -32,7 +33,7 @@ const ACCEPTED_MAX: usize = 8;
 /// Maximum duration of a session, in stream time-outs.
 const SESSION_TIMEOUT_FACTOR: u32 = 60;
 /// Delay before a session that has become necessary; jitter adds up to as much again.
-const SOON: Duration = Duration::from_secs(1);
+pub(super) const SOON: Duration = Duration::from_secs(1);
 /// Sessions that follow one with many new records, at doubling intervals: the peer may itself have lacked records of
 /// members that it had just discovered.
 const FOLLOW_UPS: u32 = 4;
@@ -61,7 +62,10 @@ pub(crate) struct PeerDigests<'a> {
 impl Sync {
     /// Whether this node knows of records that it has not fetched since it started. It gives up if it cannot dial out.
     fn is_catching_up(&self) -> bool {
-        let has_begun = self.current.is_some() || self.failures > 0 || !self.incomplete_peers.is_empty();
+        let has_begun = self.current.is_some()
+            || self.failures > 0
+            || self.has_postponed
+            || !self.incomplete_peers.is_empty();
         !self.compared && has_begun && self.failures < FIRST_SYNC_TRIES
     }
 }
@@ -144,7 +148,8 @@ impl Registry {
     /// This node was accused, so it may have been cut off: it may have missed gossip, and the others its updates.
     pub(crate) fn on_refuted(&mut self, cx: &mut Context) {
         self.own.regossip_node(&self.table);
-        plan_sync(cx);
+        // One session is not enough, because its peer may have been cut off too.
+        self.plan_follow_ups(cx);
     }
 
     /// Catches up on what this node neither sent nor received while its name was in doubt.
@@ -160,6 +165,9 @@ impl Registry {
     }
 
     fn plan_next_follow_up(&mut self, cx: &mut Context) {
+        if self.is_push_due() {
+            return plan_sync_after(cx, PUSH_DELAY);
+        }
         let Some(left) = self.sync.follow_ups.checked_sub(1) else { return };
         self.sync.follow_ups = left;
         plan_sync_after(cx, SOON * (1 << (FOLLOW_UPS - 1 - left)));
@@ -183,6 +191,9 @@ impl Registry {
         let returned = self.sync.returned.take().and_then(|name| swim.members.get(&name));
         if let Some(addr) = returned.filter(|member| member.marked()).map(|member| member.addr()) {
             return self.dial_session(cx, swim, addr, FULL_KEY);
+        }
+        if let Some(successor) = self.next_push(swim) {
+            return self.sync_with(cx, swim, successor);
         }
         let me = swim.me.clone();
         let tried = &self.sync.incomplete_peers;
@@ -257,6 +268,9 @@ impl Registry {
         if self.sync.is_catching_up() && is_comparison {
             send(cx, swim, id, &Frame::Incomplete.encode(), false);
         }
+        if is_comparison && self.table.refused().next().is_some() {
+            send(cx, swim, id, &Frame::Full.encode(), false);
+        }
         self.on_frame(cx, swim, id, message);
     }
 
@@ -272,7 +286,10 @@ impl Registry {
             .until
             .get_or_insert(cx.now + cx.config.stream.timeout.saturating_mul(SESSION_TIMEOUT_FACTOR));
         cx.timers.set(Key::Stream(id), (cx.now + cx.config.stream.timeout).min(until));
-        session.peer = Some(peer);
+        (session.peer, session.last_frame) = (Some(peer), cx.now);
+        if self.must_postpone(cx, &session, message) {
+            return self.postpone(cx, swim, id, &session);
+        }
         let mut out = Vec::new();
         let updates = match session.on_frame(message, &mut self.table, &mut self.texts, &mut out) {
             Ok(updates) => updates,
@@ -314,6 +331,9 @@ impl Registry {
         let session = self.sync.sessions.remove(&id);
         if let Some(session) = &session {
             self.continue_handover(cx, swim, id, session, complete);
+            if session.exceeds_gossip {
+                self.plan_pushes(cx, swim);
+            }
             if complete && (session.has_accepted_comparison || self.sync.current == Some(id)) {
                 self.own.on_compared(cx, &mut self.table);
             }
@@ -375,7 +395,7 @@ pub(crate) fn plan_sync(cx: &mut Context) {
 }
 
 /// Schedules a session after one to two times `time`, unless an earlier one is planned.
-fn plan_sync_after(cx: &mut Context, time: Duration) {
+pub(super) fn plan_sync_after(cx: &mut Context, time: Duration) {
     let planned = cx.timers.tick(Tick::RegistrySync);
     let earliest = cx.now + time;
     if planned > earliest {

@@ -7,6 +7,8 @@
 //! |---|---|
 //! | 0 | updates ([`encoding`](crate::registry::encoding)) |
 //! | 1 | notices: the member that has the record (text), its size in bytes, its key and stamp (in a deletion's form) |
+//! | 2 | a submission: updates for the root of the tree to put into a [batch](super::batches) |
+//! | 3 | a batch: updates to pass down the tree. A member that requests it receives it as kind 0 |
 
 use alloc::vec::Vec;
 
@@ -21,8 +23,12 @@ use crate::wire::message::MessageType;
 use crate::wire::msgpack::{Dialect, Reader, Writer};
 use crate::wire::serf_message::SerfType;
 
-const UPDATES: u8 = 0;
+pub(super) const UPDATES: u8 = 0;
 const NOTICES: u8 = 1;
+pub(super) const SUBMISSION: u8 = 2;
+pub(super) const BATCH: u8 = 3;
+/// Bytes of a message before its items.
+pub(super) const HEADER_LEN: usize = 3;
 
 /// Advertises a record that is too large for a datagram.
 #[derive(Clone, Debug, PartialEq)]
@@ -46,6 +52,11 @@ pub(crate) fn encode_update(update: &Update, out: &mut Vec<u8>) {
     update.encode(out);
 }
 
+/// A message of this kind with items that are already encoded.
+pub(super) fn wrap(kind: u8, items: &[u8]) -> Vec<u8> {
+    [&[MessageType::User as u8, SerfType::Registry as u8, kind], items].concat()
+}
+
 /// Appends a notice that `holder` has this update, which takes `size` bytes.
 pub(crate) fn encode_notice(holder: &str, update: &Update, size: usize, out: &mut Vec<u8>) {
     out.extend([MessageType::User as u8, SerfType::Registry as u8, NOTICES]);
@@ -54,7 +65,7 @@ pub(crate) fn encode_notice(holder: &str, update: &Update, size: usize, out: &mu
 }
 
 /// Reads a message behind its Serf type byte. Calls `each` for every item up to the first fault, except
-/// for records that the table already holds.
+/// for records that the table already holds. Returns the number of items, including those.
 ///
 /// # Errors
 /// What is malformed. Kinds of later versions are skipped.
@@ -63,20 +74,20 @@ pub(crate) fn decode(
     table: &Table,
     texts: &mut Interner,
     mut each: impl FnMut(Item),
-) -> Result<(), Malformed> {
+) -> Result<usize, Malformed> {
     let seed = table.seed();
     let (&kind, rest) = body.split_first().ok_or(Malformed::Empty)?;
-    let mut reader = Reader::new(rest);
+    let (mut reader, mut count) = (Reader::new(rest), 0);
     while !reader.is_empty() {
-        let item = match kind {
-            UPDATES if skip_known(&mut reader, table) => continue,
-            UPDATES => Item::Update(Update::decode(&mut reader, seed, texts)?),
-            NOTICES => Item::Notice(read_notice(&mut reader, seed, texts)?),
-            _ => return Ok(()),
-        };
-        each(item);
+        match kind {
+            UPDATES if skip_known(&mut reader, table) => {}
+            UPDATES | SUBMISSION | BATCH => each(Item::Update(Update::decode(&mut reader, seed, texts)?)),
+            NOTICES => each(Item::Notice(read_notice(&mut reader, seed, texts)?)),
+            _ => break,
+        }
+        count += 1;
     }
-    Ok(())
+    Ok(count)
 }
 
 /// Skips a record that the table holds in this exact version, and returns whether it did.
@@ -137,7 +148,7 @@ mod tests {
 
     fn read_beside(table: &Table, message: &[u8]) -> Result<Vec<Item>, Malformed> {
         let mut items = Vec::new();
-        decode(message, table, &mut Interner::new(1), |it| items.push(it)).map(|()| items)
+        decode(message, table, &mut Interner::new(1), |it| items.push(it)).map(|_| items)
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! How changes to records spread by gossip, and how they are merged.
 
+pub(crate) mod batches;
 pub(crate) mod fetches;
 pub(crate) mod held_back;
 pub(crate) mod merge;

@@ -6,13 +6,14 @@ use core::net::SocketAddr;
 
 use smallvec::SmallVec;
 
-use super::messages::{self, Item, Notice};
+use super::batches::is_batchable;
+use super::messages::{self, BATCH, Item, Notice, SUBMISSION, UPDATES};
 use crate::context::Context;
 use crate::error::Refusal;
 use crate::event::Event;
 use crate::input::StreamId;
 use crate::registry::anti_entropy::sync::plan_sync;
-use crate::registry::record::{Record, Update};
+use crate::registry::record::{Key, Record, Update};
 use crate::registry::service::Text;
 use crate::registry::state::Registry;
 use crate::registry::sync_session::SyncSession;
@@ -35,20 +36,37 @@ impl Registry {
         if let Some(orphans) = &mut self.orphans {
             orphans.follow(self.table.records());
         }
-        for update in self.take_outbox() {
-            cx.trace(|| written(&update));
-            self.broadcast(cx, swim, &update, true);
+        let updates = self.take_outbox();
+        updates.iter().for_each(|update| cx.trace(|| written(update)));
+        if !updates.is_empty() && !self.submit(cx, swim, &updates) {
+            // Earlier changes leave first.
+            self.flush_batches(cx, swim);
+            updates.iter().for_each(|update| self.broadcast(cx, swim, update, true));
+        }
+        if swim.rings.take_overflow() {
+            self.plan_pushes(cx, swim);
         }
         // Peers still have the passing results, and serve them again as soon as they learn that this node is back.
         if !self.own.unannounced.is_empty() && swim.others_with_registry() > 0 && !swim.own_name.is_in_doubt()
         {
-            for key in core::mem::take(&mut self.own.unannounced) {
-                if let Some(update) = self.table.latest(&key) {
-                    self.broadcast(cx, swim, &update, true);
-                }
-            }
+            let keys = core::mem::take(&mut self.own.unannounced);
+            self.broadcast_latest(cx, swim, keys);
         }
         self.send_results(cx, swim);
+    }
+
+    /// Gossips the current versions of these records, as their originator.
+    pub(super) fn broadcast_latest(
+        &mut self,
+        cx: &mut Context,
+        swim: &mut Swim,
+        keys: impl IntoIterator<Item = Key>,
+    ) {
+        for key in keys {
+            if let Some(update) = self.table.latest(&key) {
+                self.broadcast(cx, swim, &update, true);
+            }
+        }
     }
 
     /// Gossips an update to the members with a registry; `first`: this node is the originator.
@@ -73,22 +91,32 @@ impl Registry {
         let topic = update.key().topic(self.table.seed());
         if bytes.len() > max || swim.spread_change(cx, topic, id, bytes, first) > 0 {
             // Some members will miss this update, or one that it displaced.
-            plan_sync(cx);
+            self.plan_pushes(cx, swim);
         }
     }
 
     pub(crate) fn on_gossip(&mut self, cx: &mut Context, swim: &mut Swim, from: SocketAddr, body: &[u8]) {
-        let mut items: SmallVec<[Item; 2]> = SmallVec::new();
+        let mut items: SmallVec<[Item; 4]> = SmallVec::new();
         let read = messages::decode(body, &self.table, &mut self.texts, |item| items.push(item));
-        if let Err(error) = read {
-            cx.refuse(from, malformed("registry gossip", error));
-        }
+        let is_batched = match read {
+            Ok(count) => self.pass_to_tree(cx, swim, body, count, &items),
+            Err(error) => {
+                cx.refuse(from, malformed("registry gossip", error));
+                false
+            }
+        };
         for item in items {
             match item {
                 Item::Update(update) => {
                     if let MergeResult::Applied(_) = self.on_update(cx, swim, from, &update) {
                         self.apply_cancellation(cx, &update);
-                        self.broadcast(cx, swim, &update, false);
+                        if is_batchable(update.key()) {
+                            self.batches.on_change(cx);
+                            self.batches.prepare(cx.now, swim);
+                        }
+                        if !is_batched {
+                            self.broadcast(cx, swim, &update, false);
+                        }
                     }
                 }
                 Item::Notice(notice) => self.on_notice(cx, swim, notice),
@@ -96,6 +124,29 @@ impl Registry {
         }
         self.fetch(cx, swim);
         self.publish(cx, swim);
+    }
+
+    /// Returns whether the tree spreads this valid message of `count` items, so that the rings need not.
+    fn pass_to_tree(
+        &mut self,
+        cx: &mut Context,
+        swim: &mut Swim,
+        body: &[u8],
+        count: usize,
+        items: &[Item],
+    ) -> bool {
+        let Some((&kind, updates)) = body.split_first() else { return false };
+        match (kind, count) {
+            (SUBMISSION, 1..) => {
+                let key = |item: &Item| {
+                    if let Item::Update(update) = item { Some(update.key().clone()) } else { None }
+                };
+                self.on_submission(cx, swim, updates.to_vec(), items.iter().filter_map(key).collect())
+            }
+            // Several updates in one message are a batch that this node has requested. Its children lack it too.
+            (BATCH, 1..) | (UPDATES, 2..) => self.batches.forward(cx, swim, updates),
+            _ => false,
+        }
     }
 
     /// Merges a received update, or holds it back until its owner is known.
@@ -174,6 +225,9 @@ impl Registry {
         // Of hundreds of updates at once, no state between them is worth sharing.
         let pool = self.table.pool.take();
         let mut has_aged = false;
+        // Gossiping the start of a large transfer would save no session.
+        let forwarded_max =
+            if session.is_large() && updates.len() > FORWARDED_MAX { 0 } else { FORWARDED_MAX };
         for update in updates {
             let left = match update {
                 Update::Put(record) => session.times_left.get(&record.digest()).map(|left| (record, *left)),
@@ -193,10 +247,15 @@ impl Registry {
                     }
                     if is_aged {
                         has_aged = true;
-                    } else if session.applied <= FORWARDED_MAX || is_restart(old.as_ref(), update) {
+                    } else if session.applied <= forwarded_max
+                        && !self.batches.expect_synced(cx, swim, update)
+                        || is_restart(old.as_ref(), update)
+                    {
                         self.broadcast(cx, swim, update, false);
                     }
-                    if session.applied == FORWARDED_MAX + 1 {
+                    if session.applied > forwarded_max
+                        && !core::mem::replace(&mut session.exceeds_gossip, true)
+                    {
                         self.plan_follow_ups(cx);
                     }
                 }

@@ -12,6 +12,8 @@ use super::super::encoding::RECORD_MAX;
 use super::super::record::{Body, Key, Kind, Stamp};
 use super::super::service::Service;
 use super::super::table::{Limits, MergeResult, SHARED_KEY};
+use alloc::collections::VecDeque;
+
 use super::*;
 use crate::wire::limits::REGISTRY_FRAME_MAX;
 

@@ -189,7 +189,8 @@ impl Swim {
             dropped_on_rings = self.rings.add(cx, &update, None);
         }
         let dropped = if self.retire_queue(cx) { 0 } else { self.gossip.push_change(cx, topic, bytes) };
-        self.count_dropped(cx, dropped.max(dropped_on_rings));
+        let dropped = dropped.max(dropped_on_rings);
+        self.count_dropped(cx, dropped);
         dropped
     }
 

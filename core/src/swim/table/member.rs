@@ -8,7 +8,9 @@ use bytes::Bytes;
 
 use crate::hash;
 use crate::lamport::LamportTime;
-use crate::swim::table::meta::{has_fast_detection, is_on_rings, is_without, keeps_registry, takes_requests};
+use crate::swim::table::meta::{
+    forwards_batches, has_fast_detection, is_on_rings, is_without, keeps_registry, takes_requests,
+};
 use crate::swim::table::tags::Tags;
 use crate::trie::Record;
 
@@ -34,6 +36,8 @@ pub struct Identity {
     rings: bool,
     /// Whether the meta has the marker of fast failure detection.
     fast_detection: bool,
+    /// Whether the meta has the marker of batched catalog changes.
+    pub(crate) batches: bool,
     /// Hash of the name that determines its ring positions, the same at all members.
     pub(crate) ring_hash: u64,
 }
@@ -61,7 +65,8 @@ impl Identity {
         let (registry, rings) = (keeps_registry(&meta), is_on_rings(&meta));
         let ring_hash = hash::bytes(2, name.as_bytes());
         let fast_detection = rings && has_fast_detection(&meta);
-        Identity { digest, name, addr, meta, versions, registry, rings, fast_detection, ring_hash }
+        let batches = registry && forwards_batches(&meta);
+        Identity { digest, name, addr, meta, versions, registry, rings, fast_detection, batches, ring_hash }
     }
 
     /// Decodes and returns the member's tags.

@@ -22,6 +22,8 @@ const REQUESTS: u8 = 2;
 const RINGS: [u8; 3] = [0xc1, b'E', 1];
 /// The same marker of a member that also takes part in fast failure detection.
 const FAST_DETECTION: [u8; 3] = [RINGS[0], RINGS[1], 2];
+/// The same marker of a member that also forwards batches of catalog changes.
+const BATCHES: [u8; 3] = [RINGS[0], RINGS[1], 3];
 /// First Serf protocol whose metas hold a map.
 const TAGS_PROTOCOL: u8 = 3;
 
@@ -41,7 +43,11 @@ pub(crate) fn encode_meta(tags: &Tags, config: &Config, out: &mut Vec<u8>) {
     encode(tags, config.protocol, version(config), &config.members.datacenter, out);
     let room = META_MAX.saturating_sub(out.len() - start);
     if config.gossip.rings && config.protocol >= TAGS_PROTOCOL && room >= RINGS.len() {
-        out.extend_from_slice(if config.suspicion.fast { &FAST_DETECTION } else { &RINGS });
+        out.extend_from_slice(match (config.suspicion.fast, config.registry.enabled) {
+            (true, true) => &BATCHES,
+            (true, false) => &FAST_DETECTION,
+            (false, _) => &RINGS,
+        });
     }
 }
 
@@ -93,6 +99,11 @@ pub(crate) fn has_fast_detection(meta: &[u8]) -> bool {
     has_marker(meta, FAST_DETECTION)
 }
 
+/// Whether the member with this meta forwards batches of catalog changes.
+pub(crate) fn forwards_batches(meta: &[u8]) -> bool {
+    has_marker(meta, BATCHES)
+}
+
 /// Whether a meta has this marker, in this version or a later one.
 fn has_marker(meta: &[u8], [first, letter, version]: [u8; 3]) -> bool {
     // The first byte never occurs in UTF-8, so a search needs no parsing.
@@ -104,7 +115,7 @@ fn has_marker(meta: &[u8], [first, letter, version]: [u8; 3]) -> bool {
 /// either names none.
 pub(crate) fn foreign_datacenter<'a>(meta: &'a [u8], own: &str) -> Option<&'a str> {
     // Fast path: nearly all metas end in the local datacenter, as a short string.
-    let named = meta.strip_suffix(&FAST_DETECTION).or_else(|| meta.strip_suffix(&RINGS)).unwrap_or(meta);
+    let named = [FAST_DETECTION, BATCHES, RINGS].iter().find_map(|it| meta.strip_suffix(it)).unwrap_or(meta);
     let before = named.strip_suffix(own.as_bytes()).and_then(<[u8]>::last);
     if own.is_empty() || own.len() < 32 && before == Some(&(0xa0 | own.len() as u8)) {
         return None;

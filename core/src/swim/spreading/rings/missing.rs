@@ -75,11 +75,13 @@ pub(super) struct MissingUpdates {
     pub(super) next: Time,
     /// A source that has answered since the last retry.
     gives: Option<Name>,
+    /// There was no room to request an update.
+    pub(super) has_overflowed: bool,
 }
 
 impl MissingUpdates {
     pub(super) const fn new() -> Self {
-        MissingUpdates { missing: BTreeMap::new(), next: Time::MAX, gives: None }
+        MissingUpdates { missing: BTreeMap::new(), next: Time::MAX, gives: None, has_overflowed: false }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -103,6 +105,7 @@ impl MissingUpdates {
             return false;
         }
         if self.missing.len() >= MISSING_MAX {
+            self.has_overflowed = true;
             return false;
         }
         let awaited = now + from.reply_time;

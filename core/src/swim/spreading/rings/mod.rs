@@ -16,6 +16,7 @@ mod missing;
 mod recent;
 mod round;
 mod schedule;
+mod tree;
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -36,6 +37,7 @@ use crate::trace::Cause;
 pub(crate) use self::missing::MISSING_MAX;
 pub(crate) use self::recent::{Id, MemberIds, STORED_MAX, id_of_message};
 pub(crate) use self::schedule::Priority;
+pub(crate) use self::tree::Tree;
 pub(crate) use crate::swim::table::ring_order::RingOrder;
 pub(crate) use crate::swim::table::successors::Successors;
 
@@ -146,6 +148,19 @@ impl Rings {
         self.state.as_ref().is_some_and(|state| state.store.has(id))
     }
 
+    /// Whether the content of an update is stored, so that other members can request it.
+    pub(crate) fn has_content(&self, id: Id) -> bool {
+        self.state.as_ref().is_some_and(|state| state.store.get(id).is_some())
+    }
+
+    /// Whether a limit may have kept a registry change from this node or its successors since the last call.
+    pub(crate) fn take_overflow(&mut self) -> bool {
+        self.state.as_mut().is_some_and(|state| {
+            core::mem::take(&mut state.store.has_dropped_change)
+                | core::mem::take(&mut state.missing.has_overflowed)
+        })
+    }
+
     /// Clears the ages of the previous packet.
     pub(crate) fn begin_packet(&mut self) {
         if let Some(state) = &mut self.state {
@@ -186,7 +201,7 @@ impl Rings {
         state.missing.settle(update.id);
         let unsent = state.store.add(cx.now, update, Origin { from, first: update.is_origin, age });
         let mut dropped = 0;
-        if unsent && update.priority != Priority::DigestOnly {
+        if unsent && update.priority.is_gossiped() {
             let queue = &mut state.waiting[update.class as usize];
             queue.push_back(update.id);
             if queue.len() > update.depth_max {

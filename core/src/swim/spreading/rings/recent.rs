@@ -11,7 +11,6 @@ use smallvec::SmallVec;
 
 use super::GossipUpdate;
 use super::age::Age;
-use super::schedule::Priority;
 use crate::hash;
 use crate::swim::spreading::gossip::Class;
 use crate::swim::table::member::{Incarnation, State};
@@ -132,6 +131,8 @@ pub(super) struct RecentUpdates {
     settled: usize,
     /// Where the next digest on a ping or an ack begins.
     cursor: usize,
+    /// A registry change was evicted before it had been both sent and advertised.
+    pub(super) has_dropped_change: bool,
 }
 
 impl RecentUpdates {
@@ -145,6 +146,7 @@ impl RecentUpdates {
             bytes: 0,
             settled: 0,
             cursor: 0,
+            has_dropped_change: false,
         }
     }
 
@@ -182,7 +184,7 @@ impl RecentUpdates {
         }
         let bytes = update.bytes.clone();
         let len = bytes.len();
-        let waits = update.priority != Priority::DigestOnly;
+        let waits = update.priority.is_gossiped();
         let entry = Entry { class, bytes, topic, learned: now, origin, waits, advertised: 0 };
         if self.entries.len() > STORED_MAX / 2 && self.entries.len() == self.entries.capacity() {
             self.rebuild_entries();
@@ -260,6 +262,9 @@ impl RecentUpdates {
             return;
         };
         self.bytes -= entry.bytes.len();
+        self.has_dropped_change |= entry.class == Class::Registry
+            && !entry.bytes.is_empty()
+            && (entry.waits || entry.advertised == 0);
         if let Some(topic) = entry.topic
             && let Some(latest) = self.topics.get_mut(&topic)
         {
@@ -336,6 +341,7 @@ impl RecentUpdates {
 
 #[cfg(test)]
 mod tests {
+    use super::super::schedule::Priority;
     use super::*;
 
     const YOUNG: Duration = Duration::from_millis(10);

@@ -14,7 +14,18 @@ pub(crate) enum Priority {
     Deferred,
     /// Not gossiped: all members detect it at the same time. Digests reach any that did not.
     DigestOnly,
+    /// Sent down the tree instead. Pings and acks have room for the few IDs of batches, so digests can be rare.
+    Batch,
 }
+
+impl Priority {
+    pub(super) const fn is_gossiped(self) -> bool {
+        matches!(self, Priority::Immediate | Priority::Deferred)
+    }
+}
+
+/// Gossip intervals between digests while there are only batches to advertise.
+const BATCH_DIGEST_INTERVALS: u32 = 5;
 
 /// When the next round and the next digest are due.
 ///
@@ -33,6 +44,9 @@ pub(super) struct RingSchedule {
     interval: Duration,
     /// One interval after the last immediate update.
     prompt_until: Time,
+    /// When the last update other than a batch was added.
+    last_single: Time,
+    has_only_batches: bool,
     /// Number of digests so far, which selects the next target.
     cursor: usize,
 }
@@ -47,6 +61,8 @@ impl RingSchedule {
             shortest: config.eager_gap,
             interval: config.interval.max(config.eager_gap),
             prompt_until: Time::ZERO,
+            last_single: Time::ZERO,
+            has_only_batches: false,
             cursor: 0,
         }
     }
@@ -66,7 +82,16 @@ impl RingSchedule {
             Priority::Immediate => Some(self.shortest),
             Priority::Deferred => Some(self.gap(now)),
             Priority::DigestOnly => None,
+            Priority::Batch => {
+                self.has_only_batches = now.since(self.last_single) >= self.interval * BATCH_DIGEST_INTERVALS;
+                self.digest = self.digest.min(now + self.digests(now));
+                return;
+            }
         };
+        self.last_single = now;
+        if core::mem::take(&mut self.has_only_batches) {
+            self.digest = Time::MAX;
+        }
         if let Some(gap) = gap {
             self.round = self.round.min(now.max(self.last_round + gap));
         }
@@ -97,7 +122,13 @@ impl RingSchedule {
 
     /// The time between digests: 30 ms in the LAN profile, 200 ms without immediate updates.
     fn digests(&self, now: Time) -> Duration {
-        if now < self.prompt_until { self.interval * 3 / 20 } else { self.interval }
+        if now < self.prompt_until {
+            self.interval * 3 / 20
+        } else if self.has_only_batches {
+            self.interval * BATCH_DIGEST_INTERVALS
+        } else {
+            self.interval
+        }
     }
 
     /// Updates younger than this are still under way to others.

@@ -1,0 +1,115 @@
+//! A spanning tree of the members with a registry, which gives each of them one copy of a batch of catalog changes
+//! (`core/docs/registry.md#batches`).
+//!
+//! The members form a heap in the order of their ring hashes, so all that have the same member list find the same tree.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use super::{GossipUpdate, Id, Priority};
+use crate::context::Context;
+use crate::swim::Swim;
+use crate::swim::spreading::gossip::Class;
+use crate::swim::table::member::{Identity, State};
+use crate::trace::Cause;
+use crate::trie::Record as _;
+use crate::view::View;
+use crate::wire::digest;
+
+/// Children of a member. Most members are leaves, and 10,000 are at most four hops from the root.
+const FANOUT: usize = 16;
+/// A smaller cluster would save too little to be worth any delay.
+const MEMBERS_MIN: usize = 10;
+/// Bytes that a batch leaves free in a packet for an ID and an age, apart from the sender's name.
+const BATCH_OVERHEAD: usize = 32;
+/// With more stored updates, piggybacked digests alone would advertise batches too slowly.
+const FEW_STORED: usize = 512;
+
+/// This node's part of the tree.
+#[derive(Clone, Debug)]
+pub(crate) struct Tree {
+    /// `None` if this node is the root.
+    pub(crate) root: Option<Arc<Identity>>,
+    children: Vec<Arc<Identity>>,
+    /// The last batch. The next one advertises it, so that a child notices a lost packet at once.
+    previous: Option<Id>,
+}
+
+impl Tree {
+    /// `None` unless every member with a registry is unsuspected and forwards batches. Scans all members.
+    pub(crate) fn of(view: &View) -> Option<Tree> {
+        let me =
+            view.find(view.local_name()).filter(|me| me.marked() && view.all().marked() >= MEMBERS_MIN)?;
+        let mut members = Vec::with_capacity(view.all().marked());
+        for member in view.all().iter().filter(|member| member.marked()) {
+            if member.state != State::Alive || !member.identity.batches {
+                return None;
+            }
+            members.push((member.identity.ring_hash, &member.identity));
+        }
+        let rank = members.iter().filter(|(hash, _)| *hash < me.identity.ring_hash).count();
+        let root =
+            members.iter().min_by_key(|(hash, _)| *hash).filter(|_| rank > 0).map(|(_, it)| Arc::clone(it));
+        let first_child = rank * FANOUT + 1;
+        if first_child < members.len() {
+            members.sort_unstable_by_key(|(hash, _)| *hash);
+        }
+        let children = members.iter().skip(first_child).take(FANOUT).map(|(_, it)| Arc::clone(it)).collect();
+        Some(Tree { root, children, previous: None })
+    }
+}
+
+impl Swim {
+    /// Maximum size of a batch.
+    pub(crate) fn batch_max(&self, cx: &Context) -> usize {
+        self.message_max(cx).saturating_sub(BATCH_OVERHEAD + self.me.len())
+    }
+
+    pub(crate) fn send_to_root(&mut self, cx: &mut Context, root: &Identity, message: &[u8]) {
+        self.packets.begin().push(message);
+        cx.metrics.gossip_packets += 1;
+        self.finish_ring_packet(cx, root);
+    }
+
+    /// Sends `message` to this node's children. Members that miss it can request `stored` by its ID.
+    pub(crate) fn send_down(
+        &mut self,
+        cx: &mut Context,
+        tree: &mut Tree,
+        id: Id,
+        message: &[u8],
+        stored: Bytes,
+    ) {
+        let update = GossipUpdate {
+            id,
+            class: Class::Registry,
+            topic: None,
+            bytes: stored,
+            is_origin: !matches!(cx.cause, Cause::Packet(_)),
+            priority: if self.rings.holdings().0 <= FEW_STORED {
+                Priority::Batch
+            } else {
+                Priority::DigestOnly
+            },
+            since: None,
+            depth_max: cx.config.queues.depth_max,
+        };
+        self.rings.add(cx, &update, None);
+        if tree.children.is_empty() {
+            return;
+        }
+        let has_room = message.len() <= self.batch_max(cx);
+        let previous = tree.previous.replace(id).filter(|id| has_room && self.rings.has_content(*id));
+        let parts = self.packets.begin();
+        parts.push(message);
+        if previous.is_some() {
+            parts.push_with(|out| digest::encode_have(&self.me, previous.into_iter(), out));
+        }
+        for child in &tree.children {
+            cx.metrics.gossip_packets += 1;
+            self.finish_ring_packet(cx, child);
+        }
+    }
+}
