@@ -403,7 +403,8 @@ impl Handle {
     /// Stops the node without leaving the cluster, and waits until its sockets and its actor's storage are closed. You
     /// can call this on a node that has already stopped.
     ///
-    /// The node first sends the responses that you have already given. It waits at most 2 s for their receivers.
+    /// The node first sends the responses that you have already given. It waits at most 2 s for their receivers, so `Ok`
+    /// does not mean that every response has arrived.
     ///
     /// # Errors
     /// [`Error::Panicked`] or [`Error::Storage`] if the node had already stopped because of a panic or a failed write.

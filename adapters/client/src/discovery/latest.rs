@@ -142,7 +142,12 @@ impl<T: Clone> Receiver<T> {
         if value.has_changed() {
             receiver.mark_changed();
         }
-        copies.retain(|copy| !copy.is_closed());
+        if copies.len() == copies.capacity() {
+            // Reserving keeps this pass rare.
+            copies.retain(|copy| !copy.is_closed());
+            let open = copies.len();
+            copies.reserve(open);
+        }
         copies.push(sender);
         receiver
     }
