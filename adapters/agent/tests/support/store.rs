@@ -163,7 +163,9 @@ impl Replay {
     async fn is_due(&self, query: &BlockingQuery) -> bool {
         let now = send(self.target, "GET", &query.path, &[], "").await;
         match self.indexes_are {
-            Indexes::OfChanges => now.headers["x-consul-index"].parse::<u64>().unwrap() > self.index(query.since),
+            Indexes::OfChanges => {
+                now.headers["x-consul-index"].parse::<u64>().unwrap() > self.index(query.since)
+            }
             // This index also advances for other keys.
             Indexes::OfMoments => now.text() != query.body_before || query.response.is_finished(),
         }

@@ -4,6 +4,7 @@
 #![forbid(unsafe_code)]
 #![allow(rustdoc::private_intra_doc_links)]
 
+mod backlog;
 pub mod decode;
 pub mod definition;
 mod dns_warnings;

@@ -5,16 +5,18 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, RwLockReadGuard};
 use std::time::Duration;
 
+use tidings_agent_runtime::threads::NodeThread;
 use tidings_agent_runtime::threads::bulk;
 use tidings_agent_runtime::util::mutex::lock;
 use tidings_agent_runtime::util::unix_time;
 use tidings_agent_runtime::{env, task};
 use tidings_core::registry::catalog::Node;
 use tidings_core::registry::catalog::{Catalog, Changes};
+use tidings_core::registry::record::Record;
 use tidings_core::registry::service::Text;
 use tidings_core::{Member, Status};
 use tidings_tokio::Handle;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::Instant;
 
 use super::join_state::{JoinState, NotJoined, Readiness};
@@ -244,14 +246,16 @@ impl LiveCatalog {
         registry.records().iter().filter(|it| *it.key().owner == *name && !it.key().is_transient()).count()
     }
 
-    /// The current catalog. Release the guard quickly: it blocks updates.
+    /// The current catalog. Release the guard quickly: it blocks updates. Do not read the catalog again while holding it.
     pub fn catalog(&self) -> RwLockReadGuard<'_, Catalog> {
+        self.0.catalog.apply_backlog(|changes| self.wake(changes));
         self.0.catalog.read()
     }
 
     /// The current catalog, which can be kept without blocking updates.
     #[doc(hidden)]
     pub fn snapshot(&self) -> Arc<Catalog> {
+        self.0.catalog.apply_backlog(|changes| self.wake(changes));
         self.0.catalog.latest()
     }
 
@@ -272,15 +276,15 @@ impl LiveCatalog {
     ///
     /// The catalog is frozen while the node leaves, or its remaining clients would see other members' services vanish.
     pub fn refresh(&self) {
-        self.0.catalog.update(&self.0.node, true).inspect(|changes| self.wake(changes));
+        self.0.catalog.update(&self.0.node, true, |changes| self.wake(changes));
     }
 
     /// As [`refresh`](Self::refresh), but a large update runs on another thread.
     #[doc(hidden)]
     pub async fn catch_up(&self) {
         let shared = self.0.updating.read().await;
-        if let Some(changes) = self.0.catalog.update(&self.0.node, false) {
-            return self.wake(&changes);
+        if self.0.catalog.update(&self.0.node, false, |changes| self.wake(changes)) {
+            return;
         }
         drop(shared);
         let (_exclusive, catalog) = (self.0.updating.write().await, self.clone());
@@ -295,6 +299,45 @@ impl LiveCatalog {
         while changed.changed().await.is_ok() {
             self.catch_up().await;
         }
+    }
+
+    /// As [`follow`](Self::follow), but defers the changes that nobody is waiting for. It decides that on the node's
+    /// thread, which is awake anyway.
+    #[doc(hidden)]
+    pub async fn follow_on_demand(self, thread: NodeThread) {
+        let ((due, mut updates), catalog) = (mpsc::channel(1), self.clone());
+        let mut changed = self.0.node.changes();
+        let filter = thread.run(async move {
+            while changed.changed().await.is_ok() {
+                if !catalog.defer() {
+                    // If the channel is full, an update is already due.
+                    let _ = due.try_send(());
+                }
+            }
+        });
+        tokio::join!(filter, async {
+            self.catch_up().await;
+            while updates.recv().await.is_some() {
+                self.catch_up().await;
+            }
+        });
+    }
+
+    /// Returns whether the node's latest changes can wait in the backlog. A client that subscribes too late for this
+    /// check applies them with its first read.
+    fn defer(&self) -> bool {
+        let has_subscriber =
+            [&self.0.touched, &self.0.touched_services].iter().any(|it| lock(&it.names).is_some());
+        !has_subscriber
+            && lock(&self.0.catalog.backlog)
+                .defer(self.0.node.views(), |service, record| self.is_watched(service, record))
+    }
+
+    fn is_watched(&self, service: &str, record: &Record) -> bool {
+        let service = Watch::Service(service.to_lowercase().into());
+        let list = if record.check().is_some() { Watch::Checks } else { Watch::Services };
+        let waiting = lock(&self.0.waiting);
+        [service, list, Watch::node(&record.key().node)].iter().any(|part| waiting.contains_key(part))
     }
 
     /// Subscribes to changes of this part.
@@ -334,7 +377,7 @@ impl LiveCatalog {
         if changes.is_empty() {
             return;
         }
-        let index = self.catalog().index();
+        let index = self.0.catalog.read().index();
         self.0.touched.add(changes.nodes.iter().cloned());
         self.0.touched_services.add(changes.services.iter().cloned());
         let mut waiting = lock(&self.0.waiting);
@@ -347,12 +390,11 @@ impl LiveCatalog {
             .chain(some(changes.any_service || changes.any_node, Watch::Services))
             .chain(some(changes.any_check || changes.any_node, Watch::Checks));
         for part in parts {
-            if let Some(sender) = waiting.get(&part) {
-                sender.send_replace(index);
+            // Sending fails once all requests for this part have finished.
+            if waiting.get(&part).is_some_and(|sender| sender.send(index).is_err()) {
+                waiting.remove(&part);
             }
         }
-        // Drop the entries of finished requests.
-        waiting.retain(|_, sender| sender.receiver_count() > 0);
     }
 }
 

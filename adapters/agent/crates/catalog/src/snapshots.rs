@@ -4,15 +4,14 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGua
 
 use tidings_agent_runtime::threads::bulk;
 use tidings_agent_runtime::util::mutex::lock;
-use tidings_core::registry::RegistryView;
+use tidings_core::Status;
 use tidings_core::registry::catalog::{Catalog, Changes};
-use tidings_core::{Status, View};
 use tidings_tokio::Handle;
+
+use crate::backlog::{Backlog, Views};
 
 /// An update of more records is large.
 const INLINE_RECORDS_MAX: usize = 64;
-
-type Views = Arc<(Arc<View>, Arc<RegistryView>)>;
 
 pub(super) struct Snapshots {
     catalog: RwLock<Catalog>,
@@ -20,11 +19,17 @@ pub(super) struct Snapshots {
     latest: Mutex<Option<Arc<Catalog>>>,
     /// What the catalog reflects. Held during an update.
     source: Mutex<Views>,
+    pub(super) backlog: Mutex<Backlog>,
 }
 
 impl Snapshots {
     pub(super) fn new(catalog: Catalog) -> Snapshots {
-        Snapshots { catalog: RwLock::new(catalog), latest: Mutex::default(), source: Mutex::default() }
+        Snapshots {
+            catalog: RwLock::new(catalog),
+            latest: Mutex::default(),
+            source: Mutex::default(),
+            backlog: Mutex::default(),
+        }
     }
 
     pub(super) fn read(&self) -> RwLockReadGuard<'_, Catalog> {
@@ -45,26 +50,50 @@ impl Snapshots {
         Arc::clone(lock(&self.latest).get_or_insert_with(|| Arc::new(catalog.clone())))
     }
 
-    /// Applies the node's current state, and returns the changes. `None`: the update is large, which was not allowed.
-    pub(super) fn update(&self, node: &Handle, allows_large: bool) -> Option<Changes> {
-        let (mut source, views) = (lock(&self.source), node.views());
-        let (view, registry) = &*views;
-        let is_leaving =
-            || view.local().is_some_and(|own| matches!(own.status(), Status::Leaving | Status::Left));
-        if Arc::ptr_eq(&source, &views) || is_leaving() {
-            return Some(Changes::default());
+    /// Applies the deferred changes, and reports them to `wake`.
+    pub(super) fn apply_backlog(&self, wake: impl Fn(&Changes)) {
+        // The backlog is empty during a large update, so readers do not wait for one.
+        if !lock(&self.backlog).is_empty() {
+            self.drain(&mut lock(&self.source), wake);
         }
-        let changes = if is_large(&source, &views) {
-            let old = allows_large.then(|| self.latest())?;
+    }
+
+    fn drain(&self, source: &mut Views, wake: impl Fn(&Changes)) {
+        let Some((views, count)) = lock(&self.backlog).peek() else { return };
+        let changes = self.write().update(&views.0, views.1.records());
+        *source = views;
+        lock(&self.backlog).remove(count);
+        wake(&changes);
+    }
+
+    /// Applies the node's current state, and reports the changes to `wake`. Returns `false` if the update is large, which
+    /// was not allowed.
+    pub(super) fn update(&self, node: &Handle, allows_large: bool, wake: impl Fn(&Changes)) -> bool {
+        let mut source = lock(&self.source);
+        lock(&self.backlog).close();
+        self.drain(&mut source, &wake);
+        let views = node.views();
+        let (view, registry) = &*views;
+        let changes = if Arc::ptr_eq(&source, &views) {
+            Changes::default()
+        } else if view.local().is_some_and(|own| matches!(own.status(), Status::Leaving | Status::Left)) {
+            return true;
+        } else if !is_large(&source, &views) {
+            self.write().update(view, registry.records())
+        } else if allows_large {
+            let old = self.latest();
             let mut catalog = Catalog::clone(&old);
             let changes = catalog.update(view, registry.records());
             *self.write() = catalog;
             changes
         } else {
-            self.write().update(view, registry.records())
+            return false;
         };
+        lock(&self.backlog).reopen(Arc::clone(&views));
         *source = views;
-        Some(changes)
+        drop(source);
+        wake(&changes);
+        true
     }
 }
 

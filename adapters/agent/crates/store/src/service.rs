@@ -332,7 +332,8 @@ impl StoreService {
     /// Waits until another agent serves the store, and has a wanted value in this property. `None`: the node has stopped.
     pub async fn host_property(&self, key: &str, is_wanted: impl Fn(&String) -> bool) -> Option<String> {
         let node = self.agent.catalog.node();
-        let (mut properties, mut locations) = (node.changes(), self.tracker.changes());
+        // A property that changes causes an event, which the far more frequent catalog changes do not.
+        let (mut events, mut locations) = (node.subscribe(), self.tracker.changes());
         loop {
             if let StoreState::At { host } = self.tracker.state()
                 && let Some(value) = node.property(&host, key).filter(&is_wanted)
@@ -340,7 +341,7 @@ impl StoreService {
                 return Some(value);
             }
             task::select! {
-                changed = properties.changed() => changed.ok()?,
+                notice = events.next() => drop(notice?),
                 changed = locations.changed() => changed.ok()?,
             }
         }

@@ -215,7 +215,7 @@ impl Server {
             store,
             ..
         } = setup;
-        let mut tasks = vec![task::spawn(directory.clone().follow())];
+        let mut tasks = vec![task::spawn(directory.clone().follow_on_demand(members.thread.clone()))];
         let process = operator.as_ref().map_or_else(|| Process::new(reload), |it| it.process.clone());
         let events = EventLog::new();
         tasks.push(task::spawn(events.clone().follow(directory.clone())));

@@ -214,7 +214,7 @@ impl BoundParts {
             *slot = Some(server);
         } else {
             // Otherwise the HTTP server updates the catalog.
-            parts.tasks.spawn(task::boxed(catalog.follow()));
+            parts.tasks.spawn(task::boxed(catalog.follow_on_demand(self.members.thread.clone())));
         }
         Ok(parts)
     }

@@ -1,6 +1,7 @@
 //! The thread for gossip and replication, on which no client's request runs.
 
 use std::io;
+use std::time::Duration;
 
 use tidings_core::Node;
 use tidings_tokio::Handle;
@@ -13,6 +14,8 @@ use crate::task;
 
 /// Items that the node looks up before it returns to its sockets.
 const ITEMS_PER_INSPECTION: usize = 128;
+/// The thread outlives its node by up to twice this time.
+const END_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The thread ends with its last handle. The default stands for the caller's runtime.
 #[derive(Clone, Default)]
@@ -49,7 +52,10 @@ impl NodeThread {
     pub fn keep_for(&self, node: &Handle) {
         let (thread, mut changes) = (self.clone(), node.changes());
         self.spawn(async move {
-            while changes.changed().await.is_ok() {}
+            while changes.changed().await.is_ok() {
+                // Only the end matters, and waking for every change would cost more.
+                tokio::time::sleep(END_POLL_INTERVAL).await;
+            }
             drop(thread);
         });
     }

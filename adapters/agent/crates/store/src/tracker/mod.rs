@@ -341,10 +341,12 @@ impl StoreTracker {
         };
         let notices = async {
             while let Some(notice) = events.next().await {
-                // The catalog must include the event.
-                context.catalog.catch_up().await;
                 let is_relevant = match notice {
-                    Notice::Event(event) => self.on_event(context, &event),
+                    Notice::Event(event) => {
+                        // The catalog must include the event.
+                        context.catalog.catch_up().await;
+                        self.on_event(context, &event)
+                    }
                     Notice::Missed(_) => true,
                     _ => false,
                 };

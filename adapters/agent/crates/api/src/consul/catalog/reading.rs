@@ -57,6 +57,8 @@ pub(crate) async fn wait<F: Future<Output = Response>>(
         let answer = now().await;
         let index = index_of(&answer).filter(|index| *index <= since && answer.status == StatusCode::OK);
         let Some(index) = index else { return answer };
+        // Freeing it after the wait would miss the cache, and keep an outdated body in memory until then.
+        drop(answer);
         if index < since {
             // The client's index is from another agent, so it does not show which changes the client has seen.
             end = end.min(Instant::now() + PAUSE);

@@ -117,7 +117,11 @@ impl History {
 
     /// Call it with the queues locked, or a reader could get an index without its item.
     fn next_stamp(&self, time: u64) -> Stamp {
-        self.0.index.send_modify(|index| *index += 1);
+        self.0.index.send_if_modified(|index| {
+            *index += 1;
+            // Usually no client is waiting. One that subscribes later reads the index first.
+            self.0.index.receiver_count() > 0
+        });
         Stamp { index: self.index(), time }
     }
 
