@@ -106,7 +106,7 @@ fn has(cluster: &Cluster, at: HostId, owner: HostId, number: usize) -> bool {
 /// The datagrams that all hosts have sent, and their bytes.
 fn traffic(cluster: &Cluster) -> [f64; 2] {
     let sum = |count: fn(&Metrics) -> u64| {
-        cluster.hosts().iter().filter_map(|host| host.node()).map(|node| count(&node.metrics())).sum::<u64>()
+        cluster.hosts().iter().filter_map(|host| host.node()).map(|node| count(node.metrics())).sum::<u64>()
             as f64
     };
     [sum(|it| it.datagrams_out), sum(|it| it.datagram_bytes_out)]

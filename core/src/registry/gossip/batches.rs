@@ -175,7 +175,7 @@ impl Batches {
     fn set_timeout(&self, cx: &mut Context) {
         match self.expected.front() {
             Some(first) => cx.timers.set(Timer::ExpectedBatch, first.deadline),
-            None => _ = cx.timers.cancel(&Timer::ExpectedBatch),
+            None => cx.timers.cancel(&Timer::ExpectedBatch),
         }
     }
 }
