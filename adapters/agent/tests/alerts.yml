@@ -164,6 +164,29 @@ tests:
               summary: The store of cluster stale has no recent backup
               description: Check the backup job, and run `tidings backup FILE` by hand to see why it fails.
 
+  - name: the store's certificates are reported before they expire, and when they fail
+    interval: 1m
+    input_series:
+      - { series: 'tidings_store_tls_expiry_timestamp_seconds{instance="a"}', values: "1213200x90" }
+      - { series: 'tidings_store_tls_problems{job="j", instance="a", cause="clock"}', values: "1x90" }
+      - { series: 'tidings_store_tls_problems{job="j", instance="a", cause="ca"}', values: "0x90" }
+    alert_rule_test:
+      - { alertname: TidingsStoreCertificateExpiring, eval_time: 59m, exp_alerts: [] }
+      - alertname: TidingsStoreCertificateExpiring
+        eval_time: 75m
+        exp_alerts:
+          - exp_labels: { instance: a, severity: warning }
+            exp_annotations:
+              summary: The store certificate or CA of a has less than 14 days left
+              description: Renew store_tls_cert_file or store_tls_ca_file, and run `tidings reload`.
+      - alertname: TidingsStoreUnverified
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { job: j, cause: clock, severity: warning }
+            exp_annotations:
+              summary: "Agents of cluster j cannot verify a certificate for the store (cause: clock)"
+              description: Run `tidings doctor` on an agent that reports tidings_store_tls_problems.
+
   - name: a certificate is reported two weeks before it expires
     interval: 1m
     input_series:

@@ -54,6 +54,13 @@ impl MemberReply {
         let _ = (&mut self.withdrawn).await;
     }
 
+    /// Whether this node has sent the request to itself. Unlike the sender's name, this cannot be forged.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_local(&self) -> bool {
+        !self.id.stream().is_accepted()
+    }
+
     /// Turns a request from [`Handle::open_channel`](crate::Handle::open_channel) into a channel.
     #[doc(hidden)]
     #[must_use]

@@ -60,6 +60,8 @@ _tidings_flags() {
     'store status') echo '-ca-file= -client-cert= -client-key= -format= -http-addr= -http-ca-file= -rpc-addr= -rpc-auth= -tls-server-name= -token= -token-file= -help' ;;
     'sync') echo '-ca-file= -client-cert= -client-key= -http-addr= -http-ca-file= -rpc-addr= -rpc-auth= -tls-server-name= -token= -token-file= -help' ;;
     'tags') echo '-ca-file= -client-cert= -client-key= -delete= -http-addr= -http-ca-file= -rpc-addr= -rpc-auth= -set= -tls-server-name= -token= -token-file= -help' ;;
+    'tls ca create') echo '-additional-name-constraint= -cluster-id= -common-name= -days= -domain= -name-constraint -help' ;;
+    'tls cert create') echo '-additional-dnsname= -additional-ipaddress= -ca= -cli -client -days= -dc= -domain= -key= -node= -server -help' ;;
     'token create') echo '-node= -policy= -secret-file= -service= -stdin -ttl= -help' ;;
     'token list') echo '-ca-file= -client-cert= -client-key= -format= -http-addr= -http-ca-file= -tls-server-name= -token= -token-file= -help' ;;
     'token may') echo '-ca-file= -client-cert= -client-key= -format= -http-addr= -http-ca-file= -tls-server-name= -token= -token-file= -help' ;;
@@ -739,6 +741,19 @@ _tidings_values() {
     'tags:tls-server-name') echo '<any>' ;;
     'tags:token') echo '<any>' ;;
     'tags:token-file') echo '<file>' ;;
+    'tls ca create:additional-name-constraint') echo '<any>' ;;
+    'tls ca create:cluster-id') echo '<any>' ;;
+    'tls ca create:common-name') echo '<any>' ;;
+    'tls ca create:days') echo '<any>' ;;
+    'tls ca create:domain') echo '<any>' ;;
+    'tls cert create:additional-dnsname') echo '<any>' ;;
+    'tls cert create:additional-ipaddress') echo '<any>' ;;
+    'tls cert create:ca') echo '<file>' ;;
+    'tls cert create:days') echo '<any>' ;;
+    'tls cert create:dc') echo '<any>' ;;
+    'tls cert create:domain') echo '<any>' ;;
+    'tls cert create:key') echo '<file>' ;;
+    'tls cert create:node') echo '<any>' ;;
     'token create:node') echo '<any>' ;;
     'token create:policy') echo '<any>' ;;
     'token create:secret-file') echo '<file>' ;;
@@ -817,12 +832,15 @@ _tidings_values() {
 # Subcommands of a command such as "kv", if it has any.
 _tidings_second() {
     case $1 in
-    handlers) echo 'add remove' ;;
-    kv) echo 'delete export get import list put' ;;
-    migrate) echo 'acls catalog config keys mirror services verify' ;;
-    session) echo 'create destroy info list renew' ;;
-    store) echo 'recover status' ;;
-    token) echo 'create list may self' ;;
+    'handlers') echo 'add remove' ;;
+    'kv') echo 'delete export get import list put' ;;
+    'migrate') echo 'acls catalog config keys mirror services verify' ;;
+    'session') echo 'create destroy info list renew' ;;
+    'store') echo 'recover status' ;;
+    'tls') echo 'ca cert' ;;
+    'tls ca') echo 'create' ;;
+    'tls cert') echo 'create' ;;
+    'token') echo 'create list may self' ;;
     esac
 }
 
@@ -861,15 +879,14 @@ _tidings() {
         mapfile -t COMPREPLY < <(compgen -W "$_tidings_commands" -- "$cur")
         return
     fi
-    local command=${COMP_WORDS[1]} second
-    second=$(_tidings_second "$command")
-    if [[ -n $second ]]; then
-        if ((COMP_CWORD == 2)); then
+    local command=${COMP_WORDS[1]} second next=2
+    while second=$(_tidings_second "$command") && [[ -n $second ]]; do
+        if ((COMP_CWORD == next)); then
             mapfile -t COMPREPLY < <(compgen -W "$second" -- "$cur")
             return
         fi
-        command+=" ${COMP_WORDS[2]}"
-    fi
+        command+=" ${COMP_WORDS[next++]}"
+    done
     # Bash treats an equals sign as a separate word.
     if [[ $cur == '=' ]]; then
         flag=${COMP_WORDS[at]} cur=''
@@ -901,5 +918,5 @@ _tidings() {
     esac
 }
 
-_tidings_commands='agent apps backup datacenters deregister doctor elect event fail force-leave handlers handlers health help info join keygen keys kv leave lock maint members migrate monitor nodes pass query reachability register reload restore routers rtt service services session store sync tags token top version warn watch'
+_tidings_commands='agent apps backup datacenters deregister doctor elect event fail force-leave handlers handlers health help info join keygen keys kv leave lock maint members migrate monitor nodes pass query reachability register reload restore routers rtt service services session store sync tags tls token top version warn watch'
 complete -F _tidings tidings

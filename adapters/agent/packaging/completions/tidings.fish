@@ -9,7 +9,7 @@ end
 
 # True if the next word is a subcommand of the given command.
 function __tidings_second
-    test (count (commandline -opc)) -eq 2; and __tidings_is $argv
+    test (count (commandline -opc)) -eq (math (count $argv) + 1); and __tidings_is $argv
 end
 
 function __tidings_first
@@ -91,6 +91,11 @@ complete -c tidings -n '__tidings_second session' -a renew -d 'Renews sessions'
 complete -c tidings -n __tidings_first -a store
 complete -c tidings -n '__tidings_second store' -a recover -d 'Turns a surviving replica into a single store'
 complete -c tidings -n '__tidings_second store' -a status -d 'Shows the state of the store and its replicas'
+complete -c tidings -n __tidings_first -a tls
+complete -c tidings -n '__tidings_second tls' -a ca -d 'Creates a certificate authority'
+complete -c tidings -n '__tidings_second tls' -a cert -d 'Creates a certificate for an agent'
+complete -c tidings -n '__tidings_second tls ca' -a create -d 'Creates a certificate authority'
+complete -c tidings -n '__tidings_second tls cert' -a create -d 'Creates a certificate for an agent'
 complete -c tidings -n __tidings_first -a token
 complete -c tidings -n '__tidings_second token' -a create -d 'Generates an ACL token to add to the configuration'
 complete -c tidings -n '__tidings_second token' -a list -d 'Lists the agent\'s ACL tokens'
@@ -1020,6 +1025,29 @@ complete -c tidings -n '__tidings_is tags' -o tls-server-name -x -d 'Name to exp
 complete -c tidings -n '__tidings_is tags' -o token -x -d 'ACL token [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
 complete -c tidings -n '__tidings_is tags' -o token-file -r -F -d 'File containing the ACL token; unlike -token, this flag does not expose the token in the process list [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is tags' -o help -d 'Show help for this command'
+
+# tls ca create
+complete -c tidings -n '__tidings_is tls ca create' -o additional-name-constraint -x -d 'With -name-constraint, another domain for which the CA may sign; repeatable'
+complete -c tidings -n '__tidings_is tls ca create' -o cluster-id -x -d 'Add the URI spiffe://ID.DOMAIN to the CA'
+complete -c tidings -n '__tidings_is tls ca create' -o common-name -x -d 'Common name of the CA'
+complete -c tidings -n '__tidings_is tls ca create' -o days -x -d 'Number of days for which the CA is valid [default: 1825]'
+complete -c tidings -n '__tidings_is tls ca create' -o domain -x -d 'The agents\' DNS domain [default: consul]'
+complete -c tidings -n '__tidings_is tls ca create' -o name-constraint -d 'Let the CA sign only for that domain and localhost [default: false]'
+complete -c tidings -n '__tidings_is tls ca create' -o help -d 'Show help for this command'
+
+# tls cert create
+complete -c tidings -n '__tidings_is tls cert create' -o additional-dnsname -x -d 'Another name, besides localhost; repeatable'
+complete -c tidings -n '__tidings_is tls cert create' -o additional-ipaddress -x -d 'Another IP address, besides an agent\'s 127.0.0.1; repeatable'
+complete -c tidings -n '__tidings_is tls cert create' -o ca -r -F -d 'The CA\'s certificate [default: #DOMAIN#-agent-ca.pem]'
+complete -c tidings -n '__tidings_is tls cert create' -o cli -d 'For a client of the HTTPS API [default: false]'
+complete -c tidings -n '__tidings_is tls cert create' -o client -d 'For any other agent [default: false]'
+complete -c tidings -n '__tidings_is tls cert create' -o days -x -d 'Number of days for which the certificate is valid [default: 365]'
+complete -c tidings -n '__tidings_is tls cert create' -o dc -x -d 'The agent\'s datacenter [default: dc1]'
+complete -c tidings -n '__tidings_is tls cert create' -o domain -x -d 'The agent\'s DNS domain [default: consul]'
+complete -c tidings -n '__tidings_is tls cert create' -o key -r -F -d 'The CA\'s private key [default: #DOMAIN#-agent-ca-key.pem]'
+complete -c tidings -n '__tidings_is tls cert create' -o node -x -d 'With -server, add the name NODE.server.DC.DOMAIN'
+complete -c tidings -n '__tidings_is tls cert create' -o server -d 'For a store host, a replica or a spare [default: false]'
+complete -c tidings -n '__tidings_is tls cert create' -o help -d 'Show help for this command'
 
 # token create
 complete -c tidings -n '__tidings_is token create' -o node -x -d 'Give the token write access to this node; repeatable'

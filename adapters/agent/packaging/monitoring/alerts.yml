@@ -129,6 +129,26 @@ groups:
           description: >-
             Renew the certificate in http_cert_file, and run `tidings reload`.
 
+      - alert: TidingsStoreCertificateExpiring
+        expr: tidings_store_tls_expiry_timestamp_seconds - time() < 14 * 86400
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The store certificate or CA of {{ $labels.instance }} has less than 14 days left"
+          description: >-
+            Renew store_tls_cert_file or store_tls_ca_file, and run `tidings reload`.
+
+      - alert: TidingsStoreUnverified
+        expr: count by (job, cause) (tidings_store_tls_problems > 0)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Agents of cluster {{ $labels.job }} cannot verify a certificate for the store (cause: {{ $labels.cause }})"
+          description: >-
+            Run `tidings doctor` on an agent that reports tidings_store_tls_problems.
+
       - alert: TidingsBackupStale
         # A cluster on etcd is expected to have backups only once it has taken one.
         expr: >-

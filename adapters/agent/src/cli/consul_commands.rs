@@ -120,11 +120,6 @@ const CONSUL_COMMANDS: &[ConsulCommand] = &[
          with the agent's -wan-bind and -wan-join flags.",
     ),
     missing(&["resource"], "Tidings has no equivalent, because it does not serve Consul's resource API."),
-    missing(
-        &["tls"],
-        "Tidings has no equivalent. Create certificates with another tool, such as openssl, and pass them to the \
-         agent with -http-cert-file and -http-key-file.",
-    ),
 ];
 
 /// The message to print if the arguments start with one of these commands.

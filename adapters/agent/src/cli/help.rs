@@ -21,7 +21,7 @@ const GROUPS: &[(&str, &str)] = &[
     ("Keys, locks and elections", "kv lock elect session store backup restore"),
     ("Events and queries", "event query handlers"),
     ("Troubleshooting", "doctor top monitor info reachability rtt"),
-    ("Configuration and security", "reload keygen keys token"),
+    ("Configuration and security", "reload keygen keys tls token"),
     ("Migration from Consul", "migrate"),
     ("Blued-compatible apps", "apps routers sync"),
 ];
@@ -73,14 +73,16 @@ pub(super) fn without_command(
 ) -> u8 {
     let word = |position: usize| words.get(position).map(|word| word.to_string_lossy());
     let first = word(0).filter(|word| word != "--");
+    let has_commands = |family: &String| COMMANDS.iter().any(|command| command.name.starts_with(family));
     let family = first.as_ref().map(|first| format!("{first} ")).unwrap_or_default();
-    let is_family = COMMANDS.iter().any(|command| command.name.starts_with(&family));
+    let is_family = has_commands(&family);
+    let family = word(1).map(|second| format!("{family}{second} ")).filter(has_commands).unwrap_or(family);
     let (list, unknown) = match (first, is_family) {
         (None, _) => (usage(), None),
         (Some(first), false) => (usage(), Some(first.into_owned())),
         (Some(_), true) => {
-            let second = word(1).filter(|word| !word.starts_with('-'));
-            (family_usage(&family), second.map(|second| format!("{family}{second}")))
+            let next = word(family.matches(' ').count()).filter(|word| !word.starts_with('-'));
+            (family_usage(&family), next.map(|next| format!("{family}{next}")))
         }
     };
     match (unknown, requested) {

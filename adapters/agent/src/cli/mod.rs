@@ -19,6 +19,7 @@ mod reload;
 mod serf;
 mod store;
 mod tag;
+mod tls;
 mod token;
 mod top;
 mod translation;
@@ -48,7 +49,7 @@ use self::store::{backup, recover, session, status};
 
 /// A command as the dispatcher sees it.
 struct Command {
-    /// One word, or two where several commands are about one thing.
+    /// One word, or more where several commands are about one thing.
     name: &'static str,
     /// One line for the list of commands.
     synopsis: &'static str,
@@ -207,6 +208,8 @@ const COMMANDS: &[Command] = &[
     client!(Own, status, "store status", "Shows the state of the store and its replicas"),
     client!(Own, sync, "sync", "Copies service addresses from another agent"),
     client!(Serf, tags, "tags", "Modify tags of a running agent"),
+    client!(Own, tls::CaFlags, tls::create_ca, "tls ca create", "Creates a certificate authority"),
+    client!(Own, tls::CertFlags, tls::create_cert, "tls cert create", "Creates a certificate for an agent"),
     client!(
         Own,
         token::CreateFlags,

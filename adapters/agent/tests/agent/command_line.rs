@@ -86,6 +86,7 @@ fn every_command_explains_its_flags_with_their_defaults() {
             "migrate acls" => ("--consul-addr <ADDR>", &["127.0.0.1:8500"]),
             // It calls no agent.
             "token create" => ("--stdin", &["[default: false]"]),
+            "tls ca create" | "tls cert create" => ("--days <N>", &["[default: consul]"]),
             "store recover" => ("--data-dir <DIR>", &["[default: false]"]),
             "handlers add" | "handlers remove" | "store status" => ("--rpc-addr <ADDR>", &["127.0.0.1:7373"]),
             _ if command.contains(' ') || over_http.contains(&command) => {

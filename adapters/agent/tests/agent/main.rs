@@ -45,6 +45,7 @@ mod shared_types;
 mod snapshot;
 mod start;
 mod store_clients;
+mod store_tls;
 mod stored;
 #[path = "../support/mod.rs"]
 mod support;

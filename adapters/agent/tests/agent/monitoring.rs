@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use serde_json::Value;
 use tidings_test_support::wait::{poll_async, until_async};
 
+use crate::store_tls::{CA, SERVER, configure, create_certificates, settings};
 use crate::support::start_alpha;
 use crate::support::web::{get, put, send};
 
@@ -19,6 +20,8 @@ async fn served() -> BTreeMap<String, (String, String)> {
     let issued = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
     std::fs::write(dir.path().join("tls.crt"), issued.cert.pem()).unwrap();
     std::fs::write(dir.path().join("tls.key"), issued.signing_key.serialize_pem()).unwrap();
+    create_certificates(dir.path());
+    let store_tls = configure(dir.path(), "tls", &settings("require", CA, SERVER));
     for (store, last) in [("-store", "tidings_store_keys"), ("-store=3", "tidings_store_replica_current")] {
         let agent = start_alpha(
             dir.path(),
@@ -30,6 +33,7 @@ async fn served() -> BTreeMap<String, (String, String)> {
                 "-https-addr=127.0.0.1:0",
                 "-http-cert-file=tls.crt",
                 "-http-key-file=tls.key",
+                &store_tls,
             ],
         );
         let addr = agent.shown("HTTP addr");

@@ -7,10 +7,14 @@ use tidings_agent_member::federation::{self, Federation};
 use tidings_agent_runtime::log::ConditionLog;
 use tidings_agent_runtime::task;
 use tidings_agent_runtime::util::listen;
+use tidings_agent_runtime::util::quote::Quoted;
 use tidings_agent_store::forward::{frames, leader_search, read_request, write_answer};
 use tidings_agent_store::replicated::{status, transport};
 use tidings_agent_store::serve::StoreServer;
 use tidings_agent_store::serve::channel;
+use tidings_agent_store::statement::{self, Statement};
+use tidings_agent_store::tls::{Denied, Reply, Role};
+use tidings_agent_web::request::Request;
 use tidings_agent_web::response::{self, Response};
 use tidings_core::federation::Fetch;
 use tidings_tokio::{MemberReply, MemberRequest};
@@ -62,14 +66,32 @@ impl Peers {
             Ok(request) => request,
             Err(error) => return reply.refuse(format!("cannot decode the request: {error}")),
         };
+        let (node, tls) = (self.control.node(), self.control.store().tls());
+        if request.path == datacenters::FINDINGS && self.federation.gateway().is_some() {
+            let found = datacenters::own_findings(&self.federation, node, request.params.has("pool"));
+            return reply.answer(write_answer(Response::written(response::written(&found.await))));
+        }
+        drop(body);
+        let Some(incoming) = tls.accept(&node.config().name, from, request, reply).await else { return };
+        let is_replication =
+            [transport::CHANNEL_PATH, transport::STREAM_PATH].contains(&&*incoming.request.path);
+        let from = Arc::clone(&incoming.from);
+        match incoming.admit(if is_replication { Role::Server } else { Role::Client }) {
+            Ok((request, reply)) => self.serve_store(from, request, reply).await,
+            Err(Denied::Plain) => self
+                .conditions
+                .on_refusal(&format!("{} does not use TLS, which 'store_tls' requires", Quoted(&from))),
+            Err(Denied::Certificate(why)) => {
+                self.conditions.on_refusal(&format!("the certificate of {} {why}", Quoted(&from)))
+            }
+        }
+    }
+
+    async fn serve_store(&self, from: Arc<str>, request: Request, reply: Reply) {
+        let node = self.control.node();
         match (&*request.path, self.store.replica()) {
-            (datacenters::FINDINGS, _) if self.federation.gateway().is_some() => {
-                let found = datacenters::own_findings(
-                    &self.federation,
-                    self.control.node(),
-                    request.params.has("pool"),
-                );
-                reply.answer(write_answer(Response::written(response::written(&found.await))));
+            (statement::PATH, _) => {
+                reply.answer(response::written(&Statement::of(&node.registry(), &node.config().name)))
             }
             (examine::store::PATH, _) => {
                 let found = examine::store::own_finding(&self.control);

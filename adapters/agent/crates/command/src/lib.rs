@@ -4,6 +4,7 @@
 #![forbid(unsafe_code)]
 #![allow(rustdoc::private_intra_doc_links)]
 
+pub mod certificates;
 pub mod connection;
 pub mod flags;
 pub mod format;

@@ -27,6 +27,7 @@ mod resolve;
 mod salvage;
 mod seeds;
 mod settings;
+mod store_tls;
 mod tags;
 mod template;
 mod wan;

@@ -10,6 +10,7 @@ use tidings_agent_catalog::{Allowed, check_meta, pairs};
 use tidings_agent_runtime::util::{duration, go};
 use tidings_agent_store::announce::RESERVED;
 use tidings_agent_store::replicated::files::is_replica_dir;
+use tidings_agent_store::tls::{Mode, TlsConfig};
 use tidings_agent_store::{EtcdConfig, ReplicaConfig};
 use tidings_agent_web::{Endpoint, Limits};
 use tidings_core::Config;
@@ -23,6 +24,7 @@ use super::listeners::{self, HttpConfig, RestConfig};
 use super::settings::row;
 use super::settings::sections::ConsulMode;
 use super::settings::values::Settings;
+use super::store_tls::{self, Part};
 use super::wan::WanConfig;
 use crate::handlers::watch::WatchConfig;
 
@@ -77,6 +79,9 @@ pub struct RegistryConfig {
     pub data_dir: Option<PathBuf>,
     /// The key-value store; `None`: this agent has none.
     pub store: Option<StoreConfig>,
+    /// TLS between agents and the store.
+    #[doc(hidden)]
+    pub store_tls: TlsConfig,
     /// The size in bytes above which the store rejects growth.
     pub store_quota: Option<u64>,
     /// Whether an agent with a store in memory shares one store with the other members. `None`: only if gossip is bound to
@@ -135,7 +140,7 @@ impl RegistryConfig {
         check_meta(&meta)
             .map_err(|what| format!("Invalid node metadata: {what}"))
             .map_err(ConfigError::setting("node_meta"))?;
-        let config = RegistryConfig {
+        let mut config = RegistryConfig {
             access: AccessConfig::new(settings)?,
             wan: WanConfig::new(settings)?,
             http: listeners::http(settings)?,
@@ -144,6 +149,7 @@ impl RegistryConfig {
             more_dns_addrs: dns::addresses(settings)?.into_iter().skip(1).collect(),
             data_dir: Some(&settings.data_dir).filter(|dir| !dir.is_empty()).map(PathBuf::from),
             store: store(settings)?,
+            store_tls: TlsConfig::default(),
             store_quota: store_quota(settings)?,
             dev_share_store: settings.dev_share_store.or(settings.consul.is_on.then_some(true)),
             datacenter,
@@ -157,22 +163,31 @@ impl RegistryConfig {
             node_meta: settings.node_meta.clone(),
             watches: settings.watches.clone(),
         };
-        config.check_store_key(&config.access)?;
+        let part = config
+            .store
+            .as_ref()
+            .map_or(Part::Client, |it| if it.is_on_disk() { Part::Server } else { Part::None });
+        let server_name = store_tls::server_name(&config.datacenter, &config.domain);
+        config.store_tls = store_tls::config(&settings.store_tls, part, server_name)?;
+        config.check_store_key(&config)?;
         Ok(config)
     }
 
     /// # Errors
-    /// `access` has rules, and this agent is a replica without a `store_key`.
+    /// `next` has ACLs and does not require TLS, and this agent is a replica without a `store_key`.
     #[doc(hidden)]
-    pub fn check_store_key(&self, access: &AccessConfig) -> Result<(), ConfigError> {
+    pub fn check_store_key(&self, next: &RegistryConfig) -> Result<(), ConfigError> {
         match &self.store {
             Some(StoreConfig::Replicated(replica))
-                if access.tokens.is_some() && replica.admits_any_member() =>
+                if next.access.tokens.is_some()
+                    && replica.admits_any_member()
+                    && next.store_tls.mode != Some(Mode::Require) =>
             {
                 let agents = if self.consul.is_on { "server" } else { "agent that has -store=3 or -store=5" };
                 let reason = format!(
                     "a replicated store with 'access' needs 'store_key', because any member could otherwise pose as a \
-                     spare and receive all keys. Generate one with `tidings keygen`, and restart every {agents} with it"
+                     spare and receive all keys. Generate one with `tidings keygen`, and restart every {agents} with it. \
+                     Or set store_tls = \"require\""
                 );
                 Err(ConfigError::Setting { key: "store_key", reason })
             }

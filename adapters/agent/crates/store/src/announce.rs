@@ -18,8 +18,9 @@ use tidings_core::registry::service::{Service, Text};
 use tidings_replica::{Advert, StoreName};
 use tidings_tokio::{Error, Handle};
 
-/// Name and ID of the instance.
-pub const SERVICE: &str = "tidings-store";
+pub use crate::statement::SERVICE;
+use crate::statement::{Statement, Statements};
+
 /// The metadata key of the store's ID.
 const ID: &str = "store";
 /// The metadata key of the IDs that the store had before a conversion or a recovery, separated by commas.
@@ -139,14 +140,22 @@ pub async fn publish(
     node.register(RegistryCommand::Announce { id: SERVICE.into(), service }).await
 }
 
-/// All announced stores, sorted by host. The former names of a renamed host are left out.
-pub(super) fn all(catalog: &LiveCatalog, own: Option<&HostedStore>) -> Vec<Announcement> {
-    let (hosts, view) = (holders(catalog, own.is_some()), catalog.node().view());
+/// All announced stores, sorted by host. The former names of a renamed host are left out. If there are
+/// `verified` statements, they replace the gossiped ones.
+pub(super) fn all(
+    catalog: &LiveCatalog,
+    own: Option<&HostedStore>,
+    verified: Option<&Statements>,
+) -> Vec<Announcement> {
+    let (mut hosts, view) = (holders(catalog, own.is_some()), catalog.node().view());
+    hosts.extend(verified.into_iter().flatten().map(|(name, _)| name.as_str().into()));
     let catalog = catalog.snapshot();
     let read = |host: &Text| {
         let replicas = |is_replicated: bool| Vec::from_iter(is_replicated.then(|| host.to_string()));
         let info = catalog.node(host).and_then(|node| node.info());
-        let node_id = info.map(|info| info.id.chars().take(ID_LEN).collect()).unwrap_or_default();
+        let statement = verified.and_then(|all| all.get(&**host));
+        let node_id = statement.map(|it| &*it.node_id).or(info.map(|info| &*info.id)).unwrap_or_default();
+        let node_id = node_id.chars().take(ID_LEN).collect();
         if let Some(own) = own.filter(|_| **host == *view.local_name()) {
             return Some(Announcement {
                 id: own.id.clone(),
@@ -160,14 +169,21 @@ pub(super) fn all(catalog: &LiveCatalog, own: Option<&HostedStore>) -> Vec<Annou
                 renames: (!own.is_replicated).then_some(own.renames),
             });
         }
-        let service = catalog.node(host)?.service(SERVICE)?.record().service()?;
-        let meta =
-            |name: &str| service.meta.iter().find(|(key, _)| **key == *name).map(|(_, value)| &**value);
+        let service = catalog.node(host).and_then(|node| node.service(SERVICE)?.record().service());
+        let is_announced =
+            if verified.is_some() { statement?.announcement.is_some() } else { service.is_some() };
+        if !is_announced {
+            return None;
+        }
+        let gossiped =
+            |name: &str| service?.meta.iter().find(|(key, _)| **key == *name).map(|(_, value)| &**value);
+        let meta = |name: &str| statement.map_or_else(|| gossiped(name), |it| it.meta(name));
         Some(Announcement {
             id: meta(ID).unwrap_or_default().chars().take(ID_LEN).collect(),
             host: host.to_string(),
             status: view.get(host).map(|member| member.status()).filter(|it| *it != Status::Left)?,
-            stopped: meta(STOPPED).and_then(|time| time.parse().ok()),
+            // A host that has stopped cannot be asked.
+            stopped: gossiped(STOPPED).and_then(|time| time.parse().ok()),
             stays: meta(STAYS.0) == Some(STAYS.1),
             predecessors: meta(PREDECESSORS)
                 .iter()
@@ -239,8 +255,16 @@ pub(super) fn mode_of(catalog: &LiveCatalog, holder: &str) -> Mode {
         return announced_mode(&catalog.node().registry(), holder).unwrap_or(Mode::Off);
     };
     let word = service.meta.iter().find(|(key, _)| **key == *ACCESS);
-    let mode = word.and_then(|(_, word)| MODES.iter().find(|it| *it.1 == **word));
-    mode.map_or(Mode::Off, |(mode, _)| *mode)
+    mode_named(word.map(|(_, word)| &**word))
+}
+
+/// The same, by a server's own statement.
+pub(super) fn mode_in(statement: &Statement) -> Mode {
+    mode_named(statement.meta(ACCESS))
+}
+
+fn mode_named(word: Option<&str>) -> Mode {
+    MODES.iter().find(|it| Some(it.1) == word).map_or(Mode::Off, |(mode, _)| *mode)
 }
 
 /// The agents that have a store, by name. This one is among them if it announces its own.

@@ -121,7 +121,15 @@ impl StoreService {
             let started = Instant::now();
             *last = Some((
                 started,
-                Arc::new(ReplicaReport::gather(self.agent.catalog.node(), id.as_deref(), &replication).await),
+                Arc::new(
+                    ReplicaReport::gather(
+                        self.agent.catalog.node(),
+                        self.tracker.tls(),
+                        id.as_deref(),
+                        &replication,
+                    )
+                    .await,
+                ),
             ));
         }
         Ok(last.as_ref().map(|(_, report)| Arc::clone(report)))

@@ -22,8 +22,9 @@
 //! | `holders` | which host holds each lock, and since when |
 //! | `backup` | backups of any backend, and their file |
 //! | `session_invalidation`, `nodes` | invalidates sessions whose checks or nodes fail |
-//! | `announce`, `tracker` | find the agent that hosts the store, and remember which store the cluster uses |
+//! | `announce`, `statement`, `tracker` | find the agent that hosts the store, and remember which store the cluster uses |
 //! | `forward` | forwards requests to that agent |
+//! | `tls` | carries all messages to and from that agent, with or without TLS |
 //!
 //! This crate is internal to the `tidings` agent, and has no stable API.
 #![forbid(unsafe_code)]
@@ -52,7 +53,9 @@ pub mod service;
 pub mod session_invalidation;
 #[cfg(feature = "simulation")]
 pub mod simulation;
+pub mod statement;
 pub mod tenancy;
+pub mod tls;
 pub mod tracker;
 pub mod transaction;
 mod types;

@@ -6,6 +6,7 @@ use tidings_core::Status;
 
 use super::backup;
 use super::service::StoreService;
+use super::tls::{Problem, StoreTls};
 use super::tracker::{Location, Replication, StoreState};
 
 impl StoreService {
@@ -43,8 +44,24 @@ impl StoreService {
         let acl_versions = replication.map(|it| it.acl_groups(self.agent.catalog.node()).len() as u64);
         all.extend(acl_versions.map(|count| Family::gauge(("store.acl_versions", count))));
         all.extend(self.backend.iter().flat_map(|store| store.metrics()));
+        all.extend(tls_metrics(self.tracker.tls()));
         all
     }
+}
+
+fn tls_metrics(tls: &StoreTls) -> Vec<Family> {
+    let Some(expiry) = tls.expiry() else { return Vec::new() };
+    let own = tls.policy().own_problem().map(Problem::Certificate);
+    let problems: Vec<Problem> = tls.peers().into_values().filter_map(Result::err).chain(own).collect();
+    let series = Problem::CAUSES.map(|cause| {
+        let count = problems.iter().filter(|it| it.cause() == cause).count();
+        (vec![("cause", cause.to_owned())], Reading::Gauge(count as u64))
+    });
+    vec![
+        Family::gauge(("store.tls.required", tls.is_required().into())),
+        Family::gauge(("store.tls.expiry.timestamp.seconds", expiry.timestamp().try_into().unwrap_or(0))),
+        Family { name: "store.tls.problems", series: series.into() },
+    ]
 }
 
 /// Every agent reports them, from what the leader has published.

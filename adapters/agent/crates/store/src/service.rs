@@ -267,7 +267,17 @@ impl StoreService {
 
     /// Adds to a bare "No cluster leader" why the store has not responded.
     fn explain(&self, error: StoreError) -> StoreError {
-        match (error, self.tracker.state()) {
+        let (state, tls) = (self.tracker.state(), self.tracker.tls());
+        if matches!(error, StoreError::NoLeader | StoreError::NotTaken(_))
+            && let Some(host) = state.host().filter(|_| tls.is_required())
+            && let Some(problem) = tls.problem_of(host)
+        {
+            return StoreError::NotTaken(format!(
+                "cannot connect to the store host {} with TLS: {problem}",
+                Quoted(host)
+            ));
+        }
+        match (error, state) {
             (StoreError::NoLeader, StoreState::At { host }) => {
                 StoreError::NotTaken(format!("the store host {} is not responding", Quoted(&host)))
             }

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use super::super::Command;
-use super::{Values, groups, last_word, offered, takes_files, takes_names};
+use super::{Values, groups, offered, takes_files, takes_names};
 
 const HEAD: &str = r#"# Bash completions for tidings, generated from its flag definitions. Install this file as
 # /usr/share/bash-completion/completions/tidings, or source it.
@@ -67,15 +67,14 @@ _tidings() {
         mapfile -t COMPREPLY < <(compgen -W "$_tidings_commands" -- "$cur")
         return
     fi
-    local command=${COMP_WORDS[1]} second
-    second=$(_tidings_second "$command")
-    if [[ -n $second ]]; then
-        if ((COMP_CWORD == 2)); then
+    local command=${COMP_WORDS[1]} second next=2
+    while second=$(_tidings_second "$command") && [[ -n $second ]]; do
+        if ((COMP_CWORD == next)); then
             mapfile -t COMPREPLY < <(compgen -W "$second" -- "$cur")
             return
         fi
-        command+=" ${COMP_WORDS[2]}"
-    fi
+        command+=" ${COMP_WORDS[next++]}"
+    done
     # Bash treats an equals sign as a separate word.
     if [[ $cur == '=' ]]; then
         flag=${COMP_WORDS[at]} cur=''
@@ -128,8 +127,8 @@ pub(super) fn script(commands: &[Command]) -> String {
     text.push_str(SECOND);
     let groups = groups(commands);
     for (group, commands) in &groups {
-        let second: Vec<&str> = commands.iter().map(|command| last_word(command)).collect();
-        let _ = writeln!(text, "    {group}) echo '{}' ;;", second.join(" "));
+        let second: Vec<&str> = commands.keys().copied().collect();
+        let _ = writeln!(text, "    '{group}') echo '{}' ;;", second.join(" "));
     }
     text.push_str(TAIL);
     let files = commands.iter().filter(|command| takes_files(command));
@@ -141,8 +140,8 @@ pub(super) fn script(commands: &[Command]) -> String {
     let named: Vec<String> = named.map(|command| format!("'{}'", command.name)).collect();
     let _ = writeln!(text, "    {}) _tidings_names ;;", named.join("|"));
     text.push_str("    help) _tidings_fill \"$_tidings_commands\" \"$cur\" ;;\n    esac\n}\n\n");
-    let names = commands.iter().map(|command| command.name).filter(|name| !name.contains(' '));
-    let mut names: Vec<&str> = names.chain(groups.into_keys()).chain(["help"]).collect();
+    let names = commands.iter().map(|command| command.name).chain(groups.into_keys());
+    let mut names: Vec<&str> = names.filter(|name| !name.contains(' ')).chain(["help"]).collect();
     names.sort_unstable();
     let _ = writeln!(text, "_tidings_commands='{}'", names.join(" "));
     text + "complete -F _tidings tidings\n"

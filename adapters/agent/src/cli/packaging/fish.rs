@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use super::super::Command;
-use super::{Values, groups, last_word, offered, takes_files, takes_names};
+use super::{Values, groups, offered, takes_files, takes_names};
 
 const HEAD: &str = r#"# Fish completions for tidings, generated from its flag definitions. Install this file in
 # /usr/share/fish/vendor_completions.d.
@@ -16,7 +16,7 @@ end
 
 # True if the next word is a subcommand of the given command.
 function __tidings_second
-    test (count (commandline -opc)) -eq 2; and __tidings_is $argv
+    test (count (commandline -opc)) -eq (math (count $argv) + 1); and __tidings_is $argv
 end
 
 function __tidings_first
@@ -41,9 +41,11 @@ pub(super) fn script(commands: &[Command]) -> String {
         let _ = writeln!(text, "complete -c tidings -n __tidings_first -a {name} -d {}", quoted(synopsis));
     }
     for (group, commands) in groups(commands) {
-        let _ = writeln!(text, "complete -c tidings -n __tidings_first -a {group}");
-        for command in commands {
-            let (word, synopsis) = (last_word(command), quoted(command.synopsis));
+        if !group.contains(' ') {
+            let _ = writeln!(text, "complete -c tidings -n __tidings_first -a {group}");
+        }
+        for (word, synopsis) in commands {
+            let synopsis = quoted(synopsis);
             let _ =
                 writeln!(text, "complete -c tidings -n '__tidings_second {group}' -a {word} -d {synopsis}");
         }

@@ -63,20 +63,18 @@ fn takes_files(command: &super::Command) -> bool {
         .is_some_and(|usage| usage.ends_with(" FILE") || usage.ends_with("[FILE]"))
 }
 
-/// Two-word commands, grouped by their first word.
-fn groups(commands: &[super::Command]) -> BTreeMap<&'static str, Vec<&super::Command>> {
-    let mut groups = BTreeMap::<_, Vec<_>>::new();
-    for command in commands {
-        if let Some((group, _)) = command.name.split_once(' ') {
-            groups.entry(group).or_default().push(command);
+/// For each start of a longer name, such as `kv` or `tls ca`, the words that can follow, with a synopsis.
+fn groups(commands: &[super::Command]) -> BTreeMap<&'static str, BTreeMap<&'static str, &'static str>> {
+    let mut groups = BTreeMap::<_, BTreeMap<_, _>>::new();
+    for &super::Command { name, synopsis, .. } in commands {
+        for (at, _) in name.match_indices(' ') {
+            groups
+                .entry(&name[..at])
+                .or_default()
+                .extend(name[at + 1..].split(' ').next().zip(Some(synopsis)));
         }
     }
     groups
-}
-
-/// The second word of a name, or the only one.
-fn last_word(command: &super::Command) -> &'static str {
-    command.name.rsplit(' ').next().unwrap_or(command.name)
 }
 
 fn folder() -> PathBuf {

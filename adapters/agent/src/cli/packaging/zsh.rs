@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use super::super::Command;
 use super::super::flag_help::FlagHelp;
-use super::{Values, groups, last_word, offered, takes_files, takes_names};
+use super::{Values, groups, offered, takes_files, takes_names};
 
 const HEAD: &str = r#"#compdef tidings
 # Zsh completions for tidings, generated from its flag definitions. Install this file in a directory on $fpath.
@@ -56,7 +56,8 @@ const SECOND: &str = r#"            )
             ;;
 "#;
 
-const FLAGS: &str = r#"        esac
+/// The name may have grown by a word.
+const NEXT_CASE: &str = r#"        esac
         case $name in
 "#;
 
@@ -71,13 +72,13 @@ pub(super) fn script(commands: &[Command]) -> String {
     let mut text = String::from(HEAD);
     let groups = groups(commands);
     for (group, commands) in &groups {
-        let _ = writeln!(text, "        {group})\n            local -a second=(");
-        for command in commands {
-            let _ = writeln!(text, "                '{}:{}'", last_word(command), quoted(command.synopsis));
+        let _ = writeln!(text, "        '{group}')\n            local -a second=(");
+        for (word, synopsis) in commands {
+            let _ = writeln!(text, "                '{word}:{}'", quoted(synopsis));
         }
         text.push_str(SECOND);
+        text.push_str(NEXT_CASE);
     }
-    text.push_str(FLAGS);
     for command in commands {
         let _ = writeln!(text, "        '{}')\n            _arguments \\", command.name);
         for flag in offered(command) {
@@ -95,8 +96,8 @@ pub(super) fn script(commands: &[Command]) -> String {
     for command in commands.iter().filter(|command| !command.name.contains(' ')) {
         let _ = writeln!(text, "        '{}:{}'", command.name, quoted(command.synopsis));
     }
-    for (group, commands) in &groups {
-        let second: Vec<&str> = commands.iter().map(|command| last_word(command)).collect();
+    for (group, commands) in groups.iter().filter(|(group, _)| !group.contains(' ')) {
+        let second: Vec<&str> = commands.keys().copied().collect();
         let _ = writeln!(text, "        '{group}:{}'", quoted(&second.join(", ")));
     }
     text + TAIL

@@ -110,6 +110,7 @@ const OWN: &[&str] = &[
     "session",
     "store",
     "sync",
+    "tls",
     "token",
     "top",
     "warn",

@@ -18,8 +18,17 @@ use crate::support::{Process, own_addr, start_alpha};
 /// The operator's token in `access::config`.
 const TOKEN: &str = "the-secret-of-operator-for-tests";
 /// The commands that call no Tidings agent.
-const LOCAL: [&str; 7] =
-    ["agent", "keygen", "migrate acls", "migrate config", "store recover", "token create", "version"];
+const LOCAL: [&str; 9] = [
+    "agent",
+    "keygen",
+    "migrate acls",
+    "migrate config",
+    "store recover",
+    "tls ca create",
+    "tls cert create",
+    "token create",
+    "version",
+];
 
 /// A working directory and the complete environment for commands.
 struct Shell {

@@ -9,6 +9,7 @@ pub mod local;
 mod other_stores;
 pub(crate) mod settings;
 pub mod store;
+mod store_tls;
 
 use serde::{Deserialize, Serialize};
 use tidings_core::diagnosis::{Diagnosis, diagnose};

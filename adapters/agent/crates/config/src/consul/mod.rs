@@ -13,6 +13,7 @@ mod lenient;
 mod security;
 pub(super) mod state;
 mod storage;
+mod store_tls;
 pub(super) mod table;
 mod translator;
 mod upgrade;
@@ -117,6 +118,7 @@ fn translate(
     translator.client_addresses();
     translator.files();
     translator.store();
+    translator.store_tls();
     translator.https();
     translator.traffic_between_agents();
     translator.acls();

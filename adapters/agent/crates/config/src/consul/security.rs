@@ -41,13 +41,10 @@ impl Translator<'_> {
         let consul = self.consul;
         // Without `https_addr`, a certificate would turn the HTTP port into an HTTPS port.
         if self.ours.text("https_addr").is_none() {
-            return self.mark_unused(&[
-                "cert_file",
-                "key_file",
-                "ca_file",
-                "ca_path",
-                "verify_incoming_https",
-            ]);
+            if self.effective("store_tls").is_none() {
+                self.mark_unused(&["cert_file", "key_file", "ca_file", "ca_path"]);
+            }
+            return self.mark_unused(&["verify_incoming_https"]);
         }
         let (old, current) = (Https::of(consul), Https::of(self.renamed));
         let mut https = if versions::has_tls_block(consul) { current.clone() } else { old };
@@ -148,16 +145,24 @@ impl Translator<'_> {
             "To accept that, set accept_gossip_encryption = true in a file that you pass to -consul-overlay"
         } else if !has_key || is_off("encrypt_verify_incoming") || is_off("encrypt_verify_outgoing") {
             "Set a gossip key, and keep 'encrypt_verify_incoming' and 'encrypt_verify_outgoing' enabled"
-        } else if is_replica && !self.overlay.has("store_key") {
+        } else if is_replica && !self.requires_store_tls() && !self.overlay.has("store_key") {
             "So that no client can pose as a server, set 'store_key' in the servers' overlay to a new key from \
              `tidings keygen`"
         } else {
             return;
         };
-        self.cannot_honor(
-            key,
-            &format!("traffic between agents is encrypted with the gossip key instead of TLS. {advice}"),
-        );
+        let gap = match (self.requires_store_tls(), self.skips_client_certs()) {
+            (false, _) => {
+                "traffic between agents is encrypted with the gossip key instead of TLS, so any member can pose as a server"
+            }
+            (true, false) => "TLS protects keys, sessions and prepared queries within this datacenter",
+            (true, true) => {
+                "TLS protects keys, sessions and prepared queries within this datacenter, but clients need no certificate"
+            }
+        };
+        let catalog = "The catalog, health checks and requests to other datacenters rely on gossip keys alone, so any member \
+                       can read or forge them";
+        self.cannot_honor(key, &format!("{gap}. {catalog}. {advice}"));
     }
 
     /// Gives clients the access that they had in Consul, and no way around its restrictions.

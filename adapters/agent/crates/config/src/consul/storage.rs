@@ -90,7 +90,7 @@ impl Translator<'_> {
         };
 
         let needs_key = self.effective("access").is_some() || self.asks_for_agent_tls();
-        if server.is_elastic && needs_key && !self.overlay.has("store_key") {
+        if server.is_elastic && needs_key && !self.requires_store_tls() && !self.overlay.has("store_key") {
             let was_keyless = self.data_dir().is_some_and(|dir| dir.join(KEYLESS_MARKER).exists());
             // Any other replica may need to reach other voters.
             if expected <= 1 && was_keyless || expected == 1 && !self.has_replica() {

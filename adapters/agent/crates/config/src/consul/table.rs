@@ -38,7 +38,7 @@ const SERVERS: Effect = Derived(
 );
 const ACLS: Effect = Derived("define policies and tokens in an `access` block");
 const AGENT_TLS: Effect =
-    Derived("remove it; traffic between agents is encrypted with `encrypt_key` instead of TLS");
+    Derived("use `store_tls` for the store, and `encrypt_key` for all other traffic between agents");
 const TLS_OPTIONS: Effect = Derived("remove it; HTTPS always uses TLS 1.2 or 1.3, with AEAD cipher suites");
 const NO_RAFT: Effect = Unused("Tidings has no Raft settings");
 const NO_MESH: Effect = Unused("Tidings has no service mesh");
@@ -109,6 +109,8 @@ const ROWS: &[(&str, Type, Effect)] = &[
     ("verify_incoming_rpc verify_outgoing verify_server_hostname tls.defaults.verify_outgoing \
       tls.defaults.verify_server_hostname tls.internal_rpc.verify_incoming tls.internal_rpc.verify_outgoing \
       tls.internal_rpc.verify_server_hostname auto_encrypt.tls auto_encrypt.allow_tls", Bool, AGENT_TLS),
+    ("tls.internal_rpc.ca_file tls.internal_rpc.ca_path tls.internal_rpc.cert_file tls.internal_rpc.key_file", Text,
+        AGENT_TLS),
     ("tls.https.tls_min_version tls.defaults.tls_min_version tls_min_version tls.https.tls_cipher_suites \
       tls.defaults.tls_cipher_suites tls_cipher_suites", Text, TLS_OPTIONS),
 
@@ -135,8 +137,8 @@ const ROWS: &[(&str, Type, Effect)] = &[
       acl_enforce_version_8 enable_acl_replication", Any,
         Unused("each agent reads all tokens from its own `access` block")),
     ("disable_host_node_id=disable-host-node-id", Bool, NO_EQUIVALENT),
-    ("server_name tls_prefer_server_cipher_suites tls.https.verify_outgoing tls.internal_rpc.ca_* \
-      tls.internal_rpc.cert_file tls.internal_rpc.key_file tls.internal_rpc.tls_* auto_encrypt.dns_san \
+    ("server_name tls_prefer_server_cipher_suites tls.https.verify_outgoing \
+      tls.internal_rpc.tls_* auto_encrypt.dns_san \
       auto_encrypt.ip_san auto_config.* audit.sink gossip_wan retry_interval_wan=retry-interval-wan \
       retry_max_wan=retry-max-wan reconnect_timeout_wan advertise_reconnect_timeout advertise_addr_ipv* \
       advertise_addr_wan_ipv* tagged_addresses locality disable_update_check disable_anonymous_signature \

@@ -39,7 +39,7 @@ pub(super) fn renamed(mut source: Values) -> Values {
 }
 
 /// The value of the first key that is present. An empty value hides the later keys too.
-fn first(values: &Values, keys: &[&str]) -> Option<String> {
+pub(super) fn first(values: &Values, keys: &[&str]) -> Option<String> {
     keys.iter().find(|key| values.0.contains_key(**key)).and_then(|key| values.text(key)).map(str::to_owned)
 }
 

@@ -88,8 +88,8 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
             "JSON file with the gossip keys; the agent updates it when the keys change",
             flag("keyring-file", "file");
         "accept_gossip_encryption" => Bool(consul.accepts_gossip_encryption),
-            "In an [overlay](../docs/consul-mode.md#security), accept gossip encryption in place of Consul's TLS \
-             between agents";
+            "In an [overlay](../docs/consul-mode.md#security), accept that only the gossip key protects what \
+             `store_tls` does not";
         "encrypt_verify_incoming" => Switch(control.encrypt_verify_incoming),
             "Reject incoming unencrypted gossip when a gossip key is set", default("true"), reloadable();
         "encrypt_verify_outgoing" => Switch(control.encrypt_verify_outgoing),
@@ -329,7 +329,16 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
             flag("store", "");
         "store_key" => Text(store_key),
             "Key that encrypts messages between the [replicas of the store](../docs/replicated-store.md#security), from \
-             `tidings keygen`. Required with `access`";
+             `tidings keygen`. Required with `access`, unless `store_tls` is `require`";
+        "store_tls" => Text(store_tls.mode),
+            "Whether to use [TLS for the store](../docs/security.md#tls-for-the-store): `off`, `accept`, `prefer` or `require`",
+            reloadable();
+        "store_tls_ca_file" => Text(store_tls.ca_file), "PEM file or directory with the cluster's CAs", reloadable();
+        "store_tls_cert_file" => Text(store_tls.cert_file), "PEM file with this agent's certificate. Servers need one",
+            reloadable();
+        "store_tls_key_file" => Text(store_tls.key_file), "PEM file with its private key", reloadable();
+        "store_tls_require_client_cert" => Switch(store_tls.requires_client_cert),
+            "On a server, reject agents that have no certificate from these CAs", default("false"), reloadable();
         "store_bootstrap" => Switch(store_bootstrap),
             "Allow this agent to take part in creating a new, empty replicated store. Set it to false once the store \
              exists",

@@ -122,6 +122,16 @@ pub(crate) struct SavedTokens {
     pub(crate) dns: String,
 }
 
+/// The `store_tls` settings. An empty text is not set.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct StoreTlsSettings {
+    pub(crate) mode: String,
+    pub(crate) ca_file: String,
+    pub(crate) cert_file: String,
+    pub(crate) key_file: String,
+    pub(crate) requires_client_cert: Option<bool>,
+}
+
 /// A change that needs the operator's consent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Suggestion {

@@ -10,7 +10,9 @@ use tidings_core::ConfigError as CoreError;
 
 use super::dns_settings::DnsSettings;
 use super::row::{self, Setting, Slot};
-use super::sections::{AccessSettings, ConsulMode, ControlSettings, HttpSettings, MdnsSettings, WanSettings};
+use super::sections::{
+    AccessSettings, ConsulMode, ControlSettings, HttpSettings, MdnsSettings, StoreTlsSettings, WanSettings,
+};
 use super::timings::{self, TimingSettings};
 use crate::definitions::Definition;
 use crate::error::ConfigError;
@@ -156,6 +158,9 @@ pub struct Settings {
     pub store: String,
     /// The key that encrypts messages between replicas, in base64. Empty: none.
     pub store_key: String,
+    /// TLS between agents and the store.
+    #[doc(hidden)]
+    pub store_tls: StoreTlsSettings,
     /// Whether this agent may take part in creating a new replicated store; it may by default.
     pub store_bootstrap: Option<bool>,
     /// The interval of heartbeats between replicas; 100 ms by default, or 375 ms with the `wan` profile.

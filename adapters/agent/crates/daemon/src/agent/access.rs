@@ -34,7 +34,6 @@ impl Agent {
         encryption: &EncryptionConfig,
         config: &AgentConfig,
     ) -> Result<(), ConfigError> {
-        config.registry.check_store_key(access)?;
         access.check_reload(self.control.gate().tokens().as_deref())?;
         let has_key = self.control.node().stats().await.is_ok_and(|stats| stats.encrypted);
         access.check_gossip(has_key && encryption.verify_incoming || config.bind.ip().is_loopback())

@@ -13,7 +13,7 @@ use tidings_agent_api::consul::{self, MemberRequests};
 use tidings_agent_api::control_api::Operator;
 use tidings_agent_catalog::LiveCatalog;
 use tidings_agent_config::{
-    AgentConfig, Defined, DnsConfig, HttpConfig, RegistryConfig, ReloadableConfig, StoreConfig,
+    AgentConfig, ConfigError, Defined, DnsConfig, HttpConfig, RegistryConfig, ReloadableConfig, StoreConfig,
 };
 use tidings_agent_dns as dns;
 use tidings_agent_member::checks::ProbeQueue;
@@ -33,6 +33,7 @@ use tidings_agent_store::forward::limits::CHANNELS_MAX;
 use tidings_agent_store::local::Local;
 use tidings_agent_store::replicated::Replicated;
 use tidings_agent_store::replicated::transport::STREAMS_MAX;
+use tidings_agent_store::tls::{Policy, TlsError};
 use tidings_agent_store::tracker::DevStore;
 use tidings_agent_store::{StoreBackend, StoreHandle, announce, backup, session_invalidation, tracker};
 use tidings_core::Config;
@@ -55,6 +56,7 @@ pub(super) struct BoundParts {
     rest: Option<blued::Bound>,
     dns: Option<dns::Bound>,
     store: OpenStore,
+    store_tls: Policy,
     /// Taken by the agent's `Federation`.
     pub(super) gateway: Option<Gateway>,
     members: MemberRequests,
@@ -75,6 +77,10 @@ impl BoundParts {
         log: &Log,
     ) -> Result<(BoundParts, SnapshotMembers), StartError> {
         let registry = &config.registry;
+        let store_tls = registry.store_tls.load().map_err(ConfigError::from)?;
+        if let Some(problem) = store_tls.own_problem() {
+            log.warn("store", format_args!("{}", TlsError::Own(problem)));
+        }
         let data = registry.data_dir.as_deref().map(DataDir::open).transpose()?;
         let http = registry.http.as_ref().map(|http| bind_http(http, config.rpc_socket_mode)).transpose()?;
         let rest = registry.rest.as_ref().map(|rest| blued::Bound::build(rest, core)).transpose();
@@ -110,7 +116,18 @@ impl BoundParts {
         let has_seeds = !(config.start_join.is_empty() && config.retry_join.is_empty());
         let joins = has_seeds || !members.known.is_empty() || config.mdns.is_some();
         Ok((
-            BoundParts { http, rest, dns, store, gateway, members: requests, checks, joins, writer },
+            BoundParts {
+                http,
+                rest,
+                dns,
+                store,
+                store_tls,
+                gateway,
+                members: requests,
+                checks,
+                joins,
+                writer,
+            },
             members,
         ))
     }
@@ -123,6 +140,7 @@ impl BoundParts {
         rpc_addr: SocketAddr,
     ) -> Result<Parts, StartError> {
         let (registry, control, log) = (&config.registry, &operator.control, operator.control.log());
+        control.store().tls().install(self.store_tls);
         let mut parts = Parts {
             store: self.store.backend,
             writer: self.writer,

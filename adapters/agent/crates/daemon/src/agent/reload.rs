@@ -98,6 +98,9 @@ impl MainLoop<'_> {
         let mut next =
             read_again(self.flags.clone(), self.settings.clone(), self.outputs.out.clone()).await?;
         let Reread { live, registry, settings, needs_restart, protections: unapplied } = &mut next;
+        let tls = agent.control().store().tls();
+        let policy = tls.prepare_reload(&registry.store_tls).map_err(ConfigError::from)?;
+        self.config.registry.check_store_key(registry)?;
         agent.check_access(&registry.access, &live.encryption, self.config).await?;
         protections::check_gossip_key(agent, &self.live.encryption, &live.encryption, settings.consul.is_on)
             .await?;
@@ -111,6 +114,7 @@ impl MainLoop<'_> {
             return Err(ReloadError::Unprotected { keys: next.protections });
         }
         agent.parts.reload(&self.live, live, registry.http.as_ref(), &self.log).await?;
+        tls.install(policy);
         agent.reload_access(&registry.access, &settings.rpc_auth).await;
         if let (Some(replica), Some(StoreConfig::Replicated(config))) =
             (agent.parts.replica(), &registry.store)

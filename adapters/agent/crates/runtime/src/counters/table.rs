@@ -133,6 +133,12 @@ const SECTIONS: &[(&str, &[Row])] = &[
         ("store.replica.rejected_messages", Counter, "messages",
             "Messages from other replicas that were malformed, meant for another store, or not encrypted with this agent's \
              `store_key`. Reported only by replicas and spares"),
+        ("store.tls.required", Gauge, "none", "1 if `store_tls` is `require`, and otherwise 0. Reported only with `store_tls`"),
+        ("store.tls.expiry.timestamp.seconds", Gauge, "seconds",
+            "Unix time at which this agent's certificate or its CA expires. Reported only with `store_tls`"),
+        ("store.tls.problems", Gauge, "members",
+            "Members that fail verification, including this agent. The label `cause` is `ca`, `name`, `clock`, `no_tls`, \
+             `rejected` or `other`. Reported only with `store_tls`"),
     ]),
     ("HTTP", &[
         ("http.requests", Counter, "requests",

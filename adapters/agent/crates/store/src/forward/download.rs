@@ -15,15 +15,16 @@ use tidings_agent_runtime::threads::bulk;
 use tidings_agent_web::chunks::{Chunks, CutOff};
 use tidings_agent_web::params::Params;
 use tidings_agent_web::response::{Body, JSON, Response, TEXT};
-use tidings_core::requests::{CHANNEL_WRITE_MAX, RequestError, SILENCE_MAX};
-use tidings_tokio::{Handle, MemberChannel, MemberReply};
+use tidings_core::requests::RequestError;
+use tidings_tokio::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
+use super::errors::lost;
 use super::last_known::ENTRY_BYTES_MAX;
-use super::link::{lost, request_error};
 use super::message::{content, read_answer, write_answer};
 use crate::request::{StoreRequest, Subject};
+use crate::tls::{Channel, PART_MAX, Reply, StoreTls};
 use crate::types::StoreError;
 
 /// The parameter with the size of the largest response that may be sent in one message.
@@ -72,7 +73,7 @@ pub async fn encode(response: Response, bytes_max: usize) -> Bytes {
 }
 
 /// Sends a response on a dedicated channel.
-pub(crate) async fn send(mut response: Response, reply: MemberReply) -> Result<(), CutOff> {
+pub(crate) async fn send(mut response: Response, reply: Reply) -> Result<(), CutOff> {
     // The data may have shrunk since the referral.
     let (kind, mut chunks) = match response.body {
         Body::Chunked(kind, chunks) => (kind, *chunks),
@@ -90,26 +91,21 @@ pub(crate) async fn send(mut response: Response, reply: MemberReply) -> Result<(
             event = channel.next() => event.map(|_| Some(Bytes::new())).map_err(|_| CutOff)?,
         };
         let Some(chunk) = chunk else { break };
-        for piece in chunk.chunks(CHANNEL_WRITE_MAX - 1) {
+        for piece in chunk.chunks(PART_MAX - 1) {
             write(&mut channel, MORE, piece).await?;
         }
     }
     write(&mut channel, END, &[]).await?;
-    // Closing first could discard the parts that the other agent has not read yet.
-    while channel.next().await.is_ok() {}
+    channel.closed().await;
     Ok(())
 }
 
-async fn write(channel: &mut MemberChannel, mark: u8, bytes: &[u8]) -> Result<(), CutOff> {
-    while channel.credit() == 0 {
-        channel.next().await.map_err(|_| CutOff)?;
-    }
-    channel.write([&[mark], bytes].concat().into());
-    Ok(())
+async fn write(channel: &mut Channel, mark: u8, bytes: &[u8]) -> Result<(), CutOff> {
+    channel.write_marked(mark, bytes).await.map_err(|_| CutOff)
 }
 
 /// `None`: the response is complete.
-async fn receive(channel: &mut MemberChannel) -> Result<Option<Bytes>, CutOff> {
+async fn receive(channel: &mut Channel) -> Result<Option<Bytes>, CutOff> {
     loop {
         let Some(part) = channel.next().await.map_err(|_| CutOff)? else { continue };
         channel.confirm();
@@ -134,12 +130,12 @@ pub(super) async fn permit(permits: &Arc<Semaphore>) -> Result<OwnedSemaphorePer
 /// Sends a request that has [`DOWNLOAD`], and returns as soon as its response has started.
 pub(super) async fn open(
     node: &Handle,
+    tls: &StoreTls,
     host: &str,
     request: Bytes,
     permit: OwnedSemaphorePermit,
 ) -> Result<Response, RequestError> {
-    let mut channel =
-        node.open_channel(host, request, SILENCE_MAX).await.map_err(|error| request_error(host, error))?;
+    let mut channel = tls.open(node, host, request).await?;
     let head = receive(&mut channel).await.ok().flatten().and_then(|head| read_answer(&head).ok());
     let mut response = head.ok_or_else(|| lost(host, CutOff))?;
     let kind = match response.body {

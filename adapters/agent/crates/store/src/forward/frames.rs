@@ -8,6 +8,7 @@
 //! | 0 chunk | a piece of a request or response, with more to come | both |
 //! | 1 last chunk | its last or only piece | both |
 //! | 2 cancel | nobody waits for the response anymore | agent |
+//! | 2 reconnect | a new channel should replace this one. Agents up to version 0.4.0 ignore it | store host |
 //! | 3 ping | the store host echoes it | both |
 //! | 4 refused | the request was not executed, with the reason | store host |
 
@@ -15,10 +16,10 @@ use std::collections::{HashMap, VecDeque};
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use tidings_core::Malformed;
-use tidings_core::requests::{CHANNEL_WRITE_MAX, REQUEST_MAX};
-use tidings_tokio::MemberChannel;
+use tidings_core::requests::REQUEST_MAX;
 
 use super::message::{read_answer, read_request};
+use crate::tls::{Channel, PART_MAX};
 
 /// The path of the request that opens a channel. An incompatible format needs a new path.
 pub const CHANNEL_PATH: &str = "/member/store/channel/1";
@@ -27,7 +28,7 @@ pub(super) const CHUNK: usize = 16 << 10;
 /// No further frame is added to a part of this size.
 const PART_FULL: usize = 16 << 10;
 const HEADER: usize = 7;
-const _: () = assert!(PART_FULL + HEADER + CHUNK <= CHANNEL_WRITE_MAX);
+const _: () = assert!(PART_FULL + HEADER + CHUNK <= PART_MAX);
 /// Credit that only urgent frames may use, so that they need not wait until the peer has read the bulk data.
 const RESERVED_CREDIT: usize = 4;
 
@@ -44,6 +45,13 @@ pub(crate) enum Message {
     Cancel(u32),
     Ping,
     Refused(u32, String),
+}
+
+impl Message {
+    /// The response to a request from a peer that has lost its admission.
+    pub(crate) fn denied(id: u32) -> Message {
+        Message::Refused(id, "its 'store_tls' settings no longer allow this connection".to_owned())
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,6 +92,7 @@ pub(crate) struct Outbox<T> {
     long: VecDeque<Queued<T>>,
     long_waiting: VecDeque<Queued<T>>,
     is_turn_of_long: bool,
+    has_asked_to_reconnect: bool,
 }
 
 impl<T> Outbox<T> {
@@ -95,6 +104,7 @@ impl<T> Outbox<T> {
             long: VecDeque::new(),
             long_waiting: VecDeque::new(),
             is_turn_of_long: false,
+            has_asked_to_reconnect: false,
         }
     }
 
@@ -121,9 +131,16 @@ impl<T> Outbox<T> {
     }
 
     /// Writes as much as the channel's credit allows. `on_written` gets the receipt of each completed message.
-    pub(crate) fn flush(&mut self, channel: &mut MemberChannel, mut on_written: impl FnMut(T)) {
+    pub(crate) fn flush(&mut self, channel: &mut Channel, mut on_written: impl FnMut(T)) {
         while let Some(part) = self.next_part(channel.credit(), &mut on_written) {
             channel.write(part);
+        }
+    }
+
+    /// At a server, asks the peer once to replace a channel from before a reload.
+    pub(crate) fn retire_if_outdated(&mut self, channel: &Channel, receipt: T) {
+        if channel.is_outdated() && !std::mem::replace(&mut self.has_asked_to_reconnect, true) {
+            self.push(Message::Cancel(0), Priority::Urgent, receipt);
         }
     }
 
@@ -231,7 +248,7 @@ pub fn fuzz(mut part: &[u8]) {
 fn transfer(outbox: &mut Outbox<()>, credit: usize) -> Vec<Message> {
     let (mut inbox, mut received) = (Inbox::new(outbox.direction), Vec::new());
     while let Some(part) = outbox.next_part(credit, &mut drop) {
-        assert!(part.len() <= CHANNEL_WRITE_MAX);
+        assert!(part.len() <= PART_MAX);
         let mut part = &part[..];
         received
             .extend(std::iter::from_fn(|| inbox.next(&mut part).expect("the outbox keeps to the limits")));

@@ -54,9 +54,9 @@ async fn search(node: Handle, tracker: StoreTracker) {
     let mut asked = JoinSet::new();
     let others = replication.live_first(&node).into_iter().filter(|it| *it != node.config().name);
     for replica in others.take(ASKED_MAX) {
-        let (node, request) = (node.clone(), request.clone());
+        let (node, tls, request) = (node.clone(), tracker.tls().clone(), request.clone());
         asked.spawn(task::boxed(timeout(WAIT, async move {
-            let response = node.ask_member(&replica, request, WAIT).await.ok()?.whole().await.ok()?;
+            let response = tls.ask(&node, &replica, request, WAIT).await.ok()?;
             Some((replica, str::from_utf8(&response).ok()?.parse::<u64>().ok()?))
         })));
     }

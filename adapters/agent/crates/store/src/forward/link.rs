@@ -12,15 +12,16 @@ use tidings_agent_runtime::task;
 use tidings_agent_runtime::util::mutex::lock;
 use tidings_agent_web::params::Params;
 use tidings_agent_web::request::Request;
-use tidings_core::CommandError;
-use tidings_core::requests::{REQUEST_TIME_MAX, RequestError, SILENCE_MAX};
-use tidings_tokio::{Error, Handle, MemberChannel};
+use tidings_core::requests::{REQUEST_TIME_MAX, RequestError};
+use tidings_tokio::Handle;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
 
+use super::errors::{lost, not_sent};
 use super::frames::{Direction, Inbox, Message, Outbox, Priority};
 use super::message::{STORE_ID, write_request};
 use crate::request::Kind;
+use crate::tls::{Channel, Policy, StoreTls};
 use crate::tracker::{Location, StoreState, StoreTracker};
 
 /// A channel without requests closes after this time.
@@ -40,6 +41,7 @@ type Outcome = Result<Bytes, RequestError>;
 /// The channel to whichever agent hosts the store.
 pub(crate) struct Link {
     node: Handle,
+    tls: StoreTls,
     /// The request that opens a channel.
     opening: Request,
     /// Closes a channel to a replica that no longer leads.
@@ -68,6 +70,7 @@ pub(super) struct Contact {
 pub(crate) struct Connection {
     host: String,
     store_id: String,
+    policy: Arc<Policy>,
     state: watch::Receiver<State>,
     commands: mpsc::UnboundedSender<Command>,
     last_id: Mutex<u32>,
@@ -77,6 +80,8 @@ pub(crate) struct Connection {
 enum State {
     Opening,
     Open,
+    /// The certificates at one end have changed. It finishes its requests, and new ones use a new channel.
+    Draining,
     /// There is no channel, and no new attempt is to be made before this time.
     Closed(RequestError, Instant),
 }
@@ -87,8 +92,8 @@ enum Command {
 }
 
 impl Link {
-    pub(crate) fn new(node: Handle, opening: Request, tracker: Option<StoreTracker>) -> Link {
-        Link { node, opening, tracker, current: Mutex::default(), contact: Arc::default() }
+    pub(crate) fn new(node: Handle, tls: StoreTls, opening: Request, tracker: Option<StoreTracker>) -> Link {
+        Link { node, tls, opening, tracker, current: Mutex::default(), contact: Arc::default() }
     }
 
     pub(super) fn contact(&self) -> Contact {
@@ -121,9 +126,10 @@ impl Link {
         let is_usable = |it: &&Arc<Connection>| {
             let has_expired = match *it.state.borrow() {
                 State::Closed(_, until) => until <= Instant::now(),
+                State::Draining => true,
                 _ => it.commands.is_closed(),
             };
-            it.host == host && it.store_id == store_id && !has_expired
+            it.host == host && it.store_id == store_id && !has_expired && self.tls.is_current(&it.policy)
         };
         if let Some(connection) = current.as_ref().filter(is_usable) {
             return Arc::clone(connection);
@@ -131,8 +137,10 @@ impl Link {
         let ((states, state), (commands, received)) =
             (watch::channel(State::Opening), mpsc::unbounded_channel());
         let opening = write_request(&self.opening, &Params::default().with(STORE_ID, store_id));
+        let policy = self.tls.policy();
         task::spawn(Task::new(host, Arc::clone(&self.contact)).run(
             self.node.clone(),
+            self.tls.clone(),
             opening,
             self.tracker.clone(),
             states,
@@ -142,6 +150,7 @@ impl Link {
         Arc::clone(current.insert(Arc::new(Connection {
             host,
             store_id,
+            policy,
             state,
             commands,
             last_id: Mutex::new(0),
@@ -204,6 +213,7 @@ struct Task {
     outbox: Outbox<Option<u32>>,
     span: Span,
     last_request: Instant,
+    is_draining: bool,
 }
 
 impl Task {
@@ -218,12 +228,14 @@ impl Task {
             outbox,
             span: Span { opened: now, heard: now },
             last_request: now,
+            is_draining: false,
         }
     }
 
     async fn run(
         mut self,
         node: Handle,
+        tls: StoreTls,
         opening: Bytes,
         tracker: Option<StoreTracker>,
         state: watch::Sender<State>,
@@ -231,17 +243,20 @@ impl Task {
     ) {
         let host = self.host.clone();
         let work = async {
-            let channel = node.open_channel(&host, opening, SILENCE_MAX).await;
-            let channel = channel.map_err(|error| request_error(&host, error))?;
+            let channel = tls.open(&node, &host, opening).await?;
             state.send_replace(State::Open);
             self.on_heard();
-            self.serve(channel, &mut commands).await
+            self.serve(channel, &mut commands, &state).await
         };
         let ended = task::select! {
             ended = work => Ok(ended),
             Some(error) = async { Some(replaced(tracker.as_ref()?, &host).await) } => Err(error),
         };
         let (error, is_lost, pause) = match ended {
+            // Only watches are left, and they are sent again.
+            Ok(Ok(())) if self.is_draining => {
+                (lost(&self.host, "the channel was replaced"), None, Duration::ZERO)
+            }
             Ok(Ok(())) => (not_sent(&self.host, "the channel was idle"), Some(false), Duration::ZERO),
             Ok(Err(error @ RequestError::Refused { .. })) => (error, Some(false), REFUSAL_TIME),
             Ok(Err(error)) => (error, Some(true), FAILURE_TIME),
@@ -260,24 +275,22 @@ impl Task {
         state.send_replace(State::Closed(error, Instant::now() + pause));
     }
 
-    /// Runs until the channel is idle.
+    /// Runs until the channel is idle or drained.
     ///
     /// # Errors
     /// Always [`RequestError::AnswerLost`].
     async fn serve(
         &mut self,
-        mut channel: MemberChannel,
+        mut channel: Channel,
         commands: &mut mpsc::UnboundedReceiver<Command>,
+        state: &watch::Sender<State>,
     ) -> Result<(), RequestError> {
         let (mut inbox, mut batch, mut has_callers) = (Inbox::new(Direction::RESPONSES), Vec::new(), true);
         // Keep-alives wake this loop, so it needs no timer.
         while !self.pending.is_empty() || has_callers && self.last_request.elapsed() < IDLE_MAX {
             task::select! {
                 part = channel.next() => {
-                    let part = part.map_err(|error| match request_error(&self.host, error) {
-                        error @ RequestError::AnswerLost { .. } => error,
-                        other => lost(&self.host, other),
-                    })?;
+                    let part = part?;
                     self.on_heard();
                     let mut part = part.as_deref().unwrap_or_default();
                     while let Some(message) = inbox.next(&mut part).map_err(|error| lost(&self.host, error))? {
@@ -295,6 +308,13 @@ impl Task {
                     pending.is_sent = true;
                 }
             });
+            self.is_draining |= channel.is_outdated();
+            if self.is_draining {
+                state.send_replace(State::Draining);
+                if self.pending.values().all(|pending| pending.kind == Kind::Watch) {
+                    break;
+                }
+            }
         }
         Ok(())
     }
@@ -313,7 +333,8 @@ impl Task {
             Message::Refused(id, reason) => {
                 (id, Err(RequestError::Refused { member: self.host.clone(), reason }))
             }
-            Message::Ping | Message::Cancel(_) => return,
+            Message::Ping => return,
+            Message::Cancel(_) => return self.is_draining = true,
         };
         if let Some(pending) = self.pending.remove(&id) {
             // The client may have disconnected.
@@ -356,21 +377,4 @@ pub(super) async fn replaced(tracker: &StoreTracker, host: &str) -> RequestError
     let _ = tracker.changes().wait_for(|it| it.as_ref().is_some_and(is_elsewhere)).await;
     sleep(LAST_RESPONSES_TIME).await;
     lost(host, "another agent now serves the store")
-}
-
-/// Converts a node error into a request error.
-pub(super) fn request_error(host: &str, error: Error) -> RequestError {
-    match error {
-        Error::Command(CommandError::Request(error)) => error,
-        // This node is stopping, and the request may or may not have arrived.
-        other => lost(host, other),
-    }
-}
-
-pub(super) fn not_sent(host: &str, reason: impl ToString) -> RequestError {
-    RequestError::NotReached { member: host.to_owned(), reason: reason.to_string() }
-}
-
-pub(super) fn lost(host: &str, reason: impl ToString) -> RequestError {
-    RequestError::AnswerLost { member: host.to_owned(), reason: reason.to_string() }
 }

@@ -11,12 +11,13 @@
 //! | `upload`, `download` | large requests and responses |
 
 pub mod download;
+pub(crate) mod errors;
 pub mod frames;
 mod last_known;
 pub mod leader_search;
 pub mod limits;
 pub(super) mod link;
-mod message;
+pub(crate) mod message;
 pub(crate) mod replica_reads;
 pub(super) mod send;
 mod shared;
@@ -47,7 +48,6 @@ use self::message::is_reading;
 pub use self::message::{read_answer, read_request, write_answer, write_request, write_request_as};
 use self::send::{Failure, Outgoing, Progress};
 use self::shared::{ReadHandle, SharedReads};
-use super::announce::mode_of;
 use super::request::{Kind, StoreRequest};
 use super::tracker::StoreTracker;
 use super::types::{StoreError, WaitOptions};
@@ -94,7 +94,7 @@ impl Forwarder {
     ) -> Self {
         let opening = Request::of_agent(Method::GET, frames::CHANNEL_PATH.to_owned());
         Forwarder(Arc::new(Inner {
-            link: Link::new(catalog.node().clone(), opening, Some(tracker.clone())),
+            link: Link::new(catalog.node().clone(), tracker.tls().clone(), opening, Some(tracker.clone())),
             search: LeaderSearch::default(),
             permits: Permits::overall(bounds),
             stream_permits: Permits::streams(bounds),
@@ -143,7 +143,8 @@ impl Forwarder {
         let params = params.with(STORE_ID, &host.store_id).with(DOWNLOAD, "");
         let credentials = self.credentials_for(&host.name, request)?.unwrap_or_default();
         let (body, sent) = (write_request_as(request, &params, credentials), Instant::now());
-        let opened = download::open(self.0.catalog.node(), &host.name, body, permit).await;
+        let opened =
+            download::open(self.0.catalog.node(), self.0.tracker.tls(), &host.name, body, permit).await;
         opened.map_err(|error| Failure::of(&error, Kind::Read, sent))
     }
 
@@ -207,10 +208,12 @@ impl Forwarder {
     /// # Errors
     /// Forwarding would bypass this agent's ACLs, or expose the client's token.
     fn credentials_for(&self, host: &str, request: &Request) -> Result<Option<Credentials>, Failure> {
-        let Inner { catalog, gate, .. } = &*self.0;
-        let is_private =
-            || catalog.node().view().get(host).is_some_and(|member| gate.is_private(member.addr().ip()));
-        let reason = match mode_of(catalog, host) {
+        let Inner { catalog, gate, tracker, .. } = &*self.0;
+        let is_private = || {
+            tracker.tls().is_required()
+                || catalog.node().view().get(host).is_some_and(|member| gate.is_private(member.addr().ip()))
+        };
+        let reason = match tracker.acl_mode_of(catalog, host) {
             mode if gate.mode() == Mode::Enforced && mode != Mode::Enforced => format!(
                 "this agent enforces 'access', but the store host \"{host}\" does not; deploy the same ACL \
                  configuration to the store host"

@@ -38,11 +38,12 @@ pub(super) async fn lasting_outage(tracker: &StoreTracker) {
 /// `credentials_for` returns `None` for a replica that must not get the request.
 pub(super) async fn ask(
     node: &Handle,
-    Location { id, replication, .. }: Location,
+    tracker: &StoreTracker,
     request: &Request,
     index: u64,
     credentials_for: impl Fn(&str) -> Option<Credentials>,
 ) -> Option<(Response, u64)> {
+    let Location { id, replication, .. } = tracker.location();
     let params = request.params.clone().without(&[
         STORE_ID,
         OWN_COPY,
@@ -59,7 +60,7 @@ pub(super) async fn ask(
         let body = write_request_as(request, &params, credentials);
         let is_own_backup = request.path == SNAPSHOT && replica == node.config().name;
         let within = if is_own_backup { BACKUP_TIMEOUT } else { ACCEPT_TIMEOUT };
-        let bytes = async { node.ask_any_member(&replica, body, within).await?.whole().await };
+        let bytes = tracker.tls().ask(node, &replica, body, within);
         let Some(response) = bytes.await.ok().and_then(|bytes| read_answer(&bytes).ok()) else {
             continue;
         };

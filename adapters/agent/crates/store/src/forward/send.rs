@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::frames::CHUNK;
 use super::limits::{Permits, watch_weight, write_weight};
-use super::link::{replaced, request_error};
+use super::link::replaced;
 use super::shared::JoinWindow;
 use super::{Forwarder, Reply, StoreHost};
 use crate::request::{Kind, StoreRequest};
@@ -68,9 +68,9 @@ impl Forwarder {
         drop(until_sent);
         let node = self.0.catalog.node();
         // Boxed: it would enlarge the future of every watch.
-        let answer = Box::pin(async { node.ask_member(&name, body, left()).await?.whole().await });
+        let answer = Box::pin(self.0.tracker.tls().ask(node, &name, body, left()));
         task::select! {
-            answer = answer => answer.map_err(|error| failed(request_error(&name, error))),
+            answer = answer => answer.map_err(failed),
             error = replaced(&self.0.tracker, &name), if kind == Kind::Watch => Err(failed(error)),
         }
     }

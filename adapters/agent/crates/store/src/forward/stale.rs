@@ -113,14 +113,8 @@ impl Forwarder {
         let credentials_for =
             |replica: &str| Some(self.credentials_for(replica, request).ok()?.unwrap_or_default());
         // Boxed: it would enlarge the future of every stale watch.
-        Box::pin(replica_reads::ask(
-            self.0.catalog.node(),
-            self.0.tracker.location(),
-            request,
-            index,
-            credentials_for,
-        ))
-        .await
+        Box::pin(replica_reads::ask(self.0.catalog.node(), &self.0.tracker, request, index, credentials_for))
+            .await
     }
 
     /// Forwards a read that has a [`cache_key`], and keeps the response.

@@ -105,7 +105,7 @@ impl AgentHost {
 
 impl Host for AgentHost {
     fn call<'a>(&'a self, node: &'a str, lane: Lane, message: Bytes) -> BoxFuture<'a, io::Result<Bytes>> {
-        Box::pin(self.transport.call(self.agent().0.node(), node, lane, message))
+        Box::pin(self.transport.call(self.agent().0.node(), self.agent().1.tls(), node, lane, message))
     }
 
     fn read(&self, file: File) -> BoxFuture<'_, io::Result<Option<Bytes>>> {

@@ -14,6 +14,7 @@ use tokio::time::timeout;
 
 use super::agreement::{DataState, data_of};
 use crate::forward::write_request;
+use crate::tls::StoreTls;
 use crate::tracker::Replication;
 
 /// The path at which a replica or spare responds with its [`Status`] as JSON.
@@ -72,17 +73,21 @@ type Responses = Vec<(String, Option<Status>)>;
 
 impl ReplicaReport {
     /// `store_id` is `None` until the store has been created.
-    pub async fn gather(node: &Handle, store_id: Option<&str>, replication: &Replication) -> ReplicaReport {
+    pub async fn gather(
+        node: &Handle,
+        tls: &StoreTls,
+        store_id: Option<&str>,
+        replication: &Replication,
+    ) -> ReplicaReport {
         let request = write_request(&Request::of_agent(Method::GET, PATH.to_owned()), &Params::default());
         let replicas = replication.live_first(node).into_iter().take(ASKED_MAX);
         let spares =
             replication.spares.iter().filter(|it| !replication.replicas.contains(it)).take(ASKED_MAX);
         let mut asked = JoinSet::new();
         for name in replicas.chain(spares.cloned()) {
-            let (node, request) = (node.clone(), request.clone());
+            let (node, tls, request) = (node.clone(), tls.clone(), request.clone());
             asked.spawn(task::boxed(async move {
-                let ask =
-                    async { node.ask_any_member(&name, request, RESPONSE_TIMEOUT).await?.whole().await };
+                let ask = tls.ask(&node, &name, request, RESPONSE_TIMEOUT);
                 let response = timeout(RESPONSE_TIMEOUT, ask).await.ok().and_then(Result::ok);
                 (name, response.and_then(|json| serde_json::from_slice(&json).ok()))
             }));

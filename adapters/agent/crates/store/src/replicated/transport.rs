@@ -19,7 +19,7 @@ use tidings_agent_web::params::Params;
 use tidings_agent_web::request::Request;
 use tidings_core::requests::SILENCE_MAX;
 use tidings_replica::{Lane, Rejected, Replica};
-use tidings_tokio::{Handle, MemberChannel, MemberReply};
+use tidings_tokio::Handle;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
@@ -30,6 +30,7 @@ use crate::forward::frames::{Direction, Inbox, Message, Outbox, Priority};
 use crate::forward::link::Link;
 use crate::forward::write_request;
 use crate::request::Kind;
+use crate::tls::{Channel, Reply, StoreTls};
 
 /// The path of the request that opens a channel between replicas. Its body is an empty message, sealed.
 pub const CHANNEL_PATH: &str = "/member/replica/channel/1";
@@ -71,6 +72,7 @@ impl Transport {
     pub(super) async fn call(
         &self,
         node: &Handle,
+        tls: &StoreTls,
         to: &str,
         lane: Lane,
         message: Bytes,
@@ -79,20 +81,23 @@ impl Transport {
         let purpose = Purpose::response_to(&request);
         let response = if lane == Lane::Snapshot {
             let body = write_request(&member_request(STREAM_PATH, request), &Params::default());
-            let answer = node.ask_member(to, body, SILENCE_MAX).await.map_err(io::Error::other)?;
-            answer.whole().await.map_err(io::Error::other)?
+            tls.ask(node, to, body, SILENCE_MAX).await.map_err(io::Error::other)?
         } else {
-            let channel =
-                self.link(node, to, lane)?.connect(to, "", SILENCE_MAX).await.map_err(io::Error::other)?;
-            let channel =
-                channel.ok_or_else(|| io::Error::other("it is not a replica, or has another store_key"))?;
+            let channel = self
+                .link(node, tls, to, lane)?
+                .connect(to, "", SILENCE_MAX)
+                .await
+                .map_err(io::Error::other)?;
+            let channel = channel.ok_or_else(|| {
+                io::Error::other("it is not a replica, or its store_key or store_tls differs")
+            })?;
             channel.call(Kind::Renewal, request).await.map_err(io::Error::other)?
         };
         let opened = self.crypt(response, move |seal, response| seal.open(purpose, response)).await?;
         opened.map_err(|error| io::Error::other(self.reject(to, &error)))
     }
 
-    fn link(&self, node: &Handle, to: &str, lane: Lane) -> io::Result<Arc<Link>> {
+    fn link(&self, node: &Handle, tls: &StoreTls, to: &str, lane: Lane) -> io::Result<Arc<Link>> {
         let (mut links, key) = (lock(&self.links), (to.to_owned(), lane));
         if let Some(link) = links.get(&key) {
             return Ok(Arc::clone(link));
@@ -102,7 +107,12 @@ impl Transport {
             links.clear();
         }
         let opening = member_request(CHANNEL_PATH, self.seal.seal(Purpose::Request, Bytes::new())?);
-        Ok(Arc::clone(links.entry(key).or_insert(Arc::new(Link::new(node.clone(), opening, None)))))
+        Ok(Arc::clone(links.entry(key).or_insert(Arc::new(Link::new(
+            node.clone(),
+            tls.clone(),
+            opening,
+            None,
+        )))))
     }
 
     async fn crypt<T: Send + 'static>(
@@ -145,7 +155,7 @@ fn member_request(path: &str, body: Bytes) -> Request {
 
 impl Replicated {
     /// Serves a request at [`CHANNEL_PATH`] or [`STREAM_PATH`].
-    pub async fn serve_replica(&self, from: Arc<str>, request: Request, mut reply: MemberReply) {
+    pub async fn serve_replica(&self, from: Arc<str>, request: Request, mut reply: Reply) {
         let transport = &self.host.transport;
         let Ok(_permit) = transport.streams.try_acquire() else {
             return reply.refuse("it has too many streams from other replicas");
@@ -173,7 +183,7 @@ impl Replicated {
     }
 }
 
-async fn serve_channel(host: &Arc<AgentHost>, replica: &Replica, from: Arc<str>, mut channel: MemberChannel) {
+async fn serve_channel(host: &Arc<AgentHost>, replica: &Replica, from: Arc<str>, mut channel: Channel) {
     let (mut inbox, mut outbox) = (Inbox::new(Direction::REQUESTS), Outbox::new(Direction::RESPONSES));
     let mut in_progress = JoinSet::new();
     loop {
@@ -183,6 +193,10 @@ async fn serve_channel(host: &Arc<AgentHost>, replica: &Replica, from: Arc<str>,
                 let mut part = part.as_deref().unwrap_or_default();
                 loop {
                     let (id, body) = match inbox.next(&mut part) {
+                        Ok(Some(Message::Body(id, _))) if channel.is_denied() => {
+                            outbox.push(Message::denied(id), Priority::Urgent, ());
+                            continue;
+                        }
                         Ok(Some(Message::Body(id, body))) => (id, body),
                         // Replicas send no other frames.
                         Ok(Some(_)) => continue,
@@ -203,6 +217,7 @@ async fn serve_channel(host: &Arc<AgentHost>, replica: &Replica, from: Arc<str>,
                 outbox.push(response, Priority::Urgent, ());
             }
         }
+        outbox.retire_if_outdated(&channel, ());
         outbox.flush(&mut channel, drop);
         if in_progress.len() + outbox.len() < IN_PROGRESS_MAX {
             channel.confirm();

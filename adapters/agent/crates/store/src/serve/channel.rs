@@ -9,7 +9,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tidings_agent_runtime::task;
 use tidings_agent_web::request::Request;
-use tidings_tokio::MemberReply;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::{AbortHandle, JoinSet};
 
@@ -19,6 +18,7 @@ use crate::forward::frames::{Direction, Inbox, Message, Outbox, Priority};
 use crate::forward::limits::{IN_FLIGHT_MAX, watch_weight};
 use crate::forward::{download, read_request, write_answer};
 use crate::request::{StoreRequest, Subject};
+use crate::tls::Reply;
 use crate::{ReadTarget, StoreError, WaitOptions};
 
 /// Responses that are being built or written for one agent, in each of the three classes of [`Peer`].
@@ -67,7 +67,7 @@ struct Server {
 }
 
 /// Serves a channel until it fails or is closed. That cancels its watches.
-pub async fn serve(store: &Arc<StoreServer>, name: Arc<str>, opening: &Request, reply: MemberReply) {
+pub async fn serve(store: &Arc<StoreServer>, name: Arc<str>, opening: &Request, reply: Reply) {
     let _permit = match store.check_store(opening).and_then(|()| store.limits.channel_permit()) {
         Ok(permit) => permit,
         Err(refusal) => return reply.refuse(refusal.to_string()),
@@ -90,6 +90,9 @@ pub async fn serve(store: &Arc<StoreServer>, name: Arc<str>, opening: &Request, 
                 let mut part = part.as_deref().unwrap_or_default();
                 loop {
                     match inbox.next(&mut part) {
+                        Ok(Some(Message::Body(id, _))) if channel.is_denied() => {
+                            server.outbox.push(Message::denied(id), Priority::Normal, Permits::default());
+                        }
                         Ok(Some(message)) => server.on_message(message),
                         Ok(None) => break,
                         Err(error) => return store.limits.on_malformed(&server.peer.name, error),
@@ -107,6 +110,7 @@ pub async fn serve(store: &Arc<StoreServer>, name: Arc<str>, opening: &Request, 
                 Err(_) => return,
             }
         }
+        server.outbox.retire_if_outdated(&channel, Permits::default());
         server.outbox.flush(&mut channel, drop);
         let (requests, bytes) = server.load;
         if requests < REQUESTS_MAX && bytes < REQUEST_BYTES_MAX && server.outbox.len() < QUEUED_MAX {

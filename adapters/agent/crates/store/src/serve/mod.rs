@@ -14,7 +14,6 @@ use tidings_agent_web::request::Request;
 use tidings_agent_web::response::Response;
 use tidings_core::Malformed;
 use tidings_replica::BoxFuture;
-use tidings_tokio::MemberReply;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 
 use crate::forward::download::{self, DOWNLOAD};
@@ -24,6 +23,7 @@ use crate::forward::{STORE_ID, leader_search, write_answer};
 use crate::replicated::Replicated;
 use crate::request::{StoreRequest, Subject};
 use crate::service::StoreService;
+use crate::tls::Reply;
 use crate::{ApiError, StoreBackend, StoreError, api};
 
 /// The age that is reported for a backup from a replica that has had no leader since it started.
@@ -60,7 +60,7 @@ impl StoreServer {
     }
 
     /// Serves a request that has a dedicated stream.
-    pub async fn serve_stream(&self, request: Request, mut reply: MemberReply) {
+    pub async fn serve_stream(&self, request: Request, mut reply: Reply) {
         let request = match self.admit(request) {
             Ok(request) => request,
             Err(refusal) => return reply.refuse(refusal.to_string()),
@@ -84,7 +84,7 @@ impl StoreServer {
         }
     }
 
-    async fn serve_download(&self, request: StoreRequest<'_>, mut reply: MemberReply) {
+    async fn serve_download(&self, request: StoreRequest<'_>, mut reply: Reply) {
         let permit = self.limits.downloads.try_acquire();
         let busy = "the store host is serving too many large reads; try again when some have finished";
         let result = match permit {
@@ -102,7 +102,7 @@ impl StoreServer {
     }
 
     /// Responds with the replica's term as soon as it leads.
-    pub async fn serve_leader_search(&self, replica: &Replicated, request: &Request, mut reply: MemberReply) {
+    pub async fn serve_leader_search(&self, replica: &Replicated, request: &Request, mut reply: Reply) {
         // The agent opens its channel only after this request, so the two can share a permit.
         let _permit = match self.check_store(request).and_then(|()| self.limits.channel_permit()) {
             Ok(permit) => permit,

@@ -11,8 +11,9 @@ use tidings_replica::{Advert, BoxFuture};
 
 use super::dev::DevStore;
 use super::memory::{Cluster, Memory};
-use super::saved::PROPERTY;
+use super::servers::Servers;
 use crate::announce::{self, HostedStore};
+use crate::statement::{MEMORY_PROPERTY, Statements};
 
 /// Bytes of a peer's memory; a larger one is ignored.
 const MEMORY_BYTES_MAX: usize = 8 << 10;
@@ -43,6 +44,7 @@ pub(super) struct Context {
     pub(super) dev: Option<DevStore>,
     /// This agent uses its own backend, whatever the cluster has.
     pub(super) is_private: bool,
+    pub(super) servers: Arc<Servers>,
     pub(super) log: Log,
 }
 
@@ -85,18 +87,25 @@ impl Context {
 
     /// Runs in time proportional to the number of members.
     pub(super) fn cluster(&self) -> Cluster {
+        self.cluster_of(self.servers.verified().as_ref())
+    }
+
+    pub(super) fn cluster_of(&self, verified: Option<&Statements>) -> Cluster {
         let node = self.catalog.node();
         let (view, registry, me) = (node.view(), node.registry(), node.config().name.clone());
         // Nearly all members remember the same, so each distinct text is parsed once.
         let mut parsed: HashMap<&str, Option<Arc<Memory>>> = HashMap::new();
         let others = view.iter().filter(|member| member.name() != me && member.status() != Status::Left);
         let peers = others.filter_map(|member| {
-            let text =
-                registry.property(member.name(), PROPERTY).filter(|it| it.len() <= MEMORY_BYTES_MAX)?;
+            let text = match verified.and_then(|all| all.get(member.name())) {
+                Some(statement) => statement.memory.as_deref(),
+                None => registry.property(member.name(), MEMORY_PROPERTY),
+            };
+            let text = text.filter(|it| it.len() <= MEMORY_BYTES_MAX)?;
             let memory = parsed.entry(text).or_insert_with(|| serde_json::from_str(text).ok().map(Arc::new));
             Some((member.identity().name.clone(), memory.clone()?))
         });
         let peers = peers.collect();
-        Cluster { stores: announce::all(&self.catalog, self.hosted().as_ref()), peers, me }
+        Cluster { stores: announce::all(&self.catalog, self.hosted().as_ref(), verified), peers, me }
     }
 }

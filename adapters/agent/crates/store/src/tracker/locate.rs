@@ -48,6 +48,8 @@ pub(super) struct Tracking {
     pub(super) is_leave_explicit: bool,
     /// This agent is leaving, and must not adopt its own store again.
     pub(super) is_leaving: bool,
+    /// Some members that may be servers had not been asked yet when the last update began.
+    pub(super) is_verifying: bool,
     /// The other agents with `-store=N`.
     pub(super) peers: Vec<Peer>,
     /// The latest of them that have left. After a `force-leave -prune`, nothing else tells that from a failure.
@@ -65,7 +67,13 @@ impl Tracking {
     }
 
     pub(super) fn locate(&mut self, context: &Context) -> Location {
-        let mut cluster = context.cluster();
+        let verified = context.servers.verified();
+        let mut cluster = context.cluster_of(verified.as_ref());
+        self.saved.memory.drop_unverified(&mut cluster, verified.as_ref());
+        if self.is_verifying && cluster.stores.is_empty() {
+            // A forged removal must not take effect before the servers have responded.
+            cluster.peers.clear();
+        }
         let mut strays = self.saved.memory.take_strays(&mut cluster);
         self.saved.memory.keys = None;
         if let Some(offer) = &mut self.saved.memory.dev.offer {
@@ -75,7 +83,9 @@ impl Tracking {
         let view = context.catalog.node().view();
         let is_alive = |name: &str| view.get(name).is_some_and(|it| it.status() == Status::Alive);
         let peers = cluster.peers.iter().map(|(name, memory)| (&**name, &memory.dev));
-        let dev_peers: Vec<_> = peers.filter(|(name, dev)| !dev.is_empty() && is_alive(name)).collect();
+        // A store in memory never has a certificate.
+        let dev_peers: Vec<_> =
+            peers.filter(|(name, dev)| verified.is_none() && !dev.is_empty() && is_alive(name)).collect();
         let location = match self.locate_persistent(context, &cluster) {
             Some(location) => {
                 strays.extend(strays_in_memory(&dev_peers).filter(|_| location.id.is_some()));
@@ -104,7 +114,12 @@ impl Tracking {
         let view = context.catalog.node().view();
         let status = |host: &str| view.get(host).map(|member| member.status());
         let before = self.host().map(str::to_owned);
-        let decision = self.saved.memory.decide(cluster);
+        let unverified = context.servers.unverified_hosts();
+        let decision = match (self.saved.memory.decide(cluster), unverified.first()) {
+            // It may be the real store, with a bad certificate.
+            (Decision::NoStore, Some(host)) => Decision::Missing(host.clone()),
+            (decision, _) => decision,
+        };
         if self.host() != before.as_deref() {
             (self.is_leave_forced, self.is_leave_explicit) = (false, false);
         }
@@ -119,7 +134,9 @@ impl Tracking {
         let replication = self.replication(context, &decision);
         let state = match decision {
             Decision::NoStore if replication.is_none() => return None,
-            Decision::NoStore | Decision::Missing(_) if !context.catalog.is_complete() => {
+            Decision::NoStore | Decision::Missing(_)
+                if self.is_verifying || !context.catalog.is_complete() =>
+            {
                 StoreState::Starting
             }
             _ if replication.is_some() => match replication.as_ref().and_then(|it| it.leader.as_ref()) {
@@ -153,6 +170,7 @@ impl Tracking {
             },
             Decision::Missing(host) => {
                 let cause = match status(&host) {
+                    Some(Status::Alive) if unverified.contains(&host) => AwayCause::Unverified,
                     Some(Status::Alive) if is_spare(context, &host) => AwayCause::WithoutData,
                     Some(Status::Alive) => AwayCause::WithoutStore,
                     Some(Status::Leaving | Status::Left) => AwayCause::Left,
@@ -199,7 +217,7 @@ impl Tracking {
             }
             DevDecision::Use(_) => StoreState::Private,
             DevDecision::NoStore if own.offer.is_some() => StoreState::Private,
-            DevDecision::NoStore if context.catalog.is_complete() => StoreState::None,
+            DevDecision::NoStore if !self.is_verifying && context.catalog.is_complete() => StoreState::None,
             DevDecision::NoStore => StoreState::Starting,
             DevDecision::Lost(host) => self.away(host, AwayCause::LostFromMemory, None),
             DevDecision::Several(stores) => {
@@ -210,7 +228,7 @@ impl Tracking {
 
     fn replication(&mut self, context: &Context, decision: &Decision<'_>) -> Option<Replication> {
         let node = context.catalog.node();
-        self.peers = replicas::peers(node);
+        self.peers = replicas::peers(context);
         self.claim.take_if(|claim| claim.at.elapsed() >= CLAIM_TIME);
         let own =
             context.advert().map(|advert| Peer { node: node.config().name.clone(), is_alive: true, advert });
@@ -248,7 +266,7 @@ impl Tracking {
 fn is_spare(context: &Context, host: &str) -> bool {
     let node = context.catalog.node();
     let own = context.advert().filter(|_| host == node.config().name);
-    own.is_some() || replicas::peers(node).iter().any(|peer| peer.node == host)
+    own.is_some() || replicas::peers(context).iter().any(|peer| peer.node == host)
 }
 
 fn strays_in_memory(peers: &[(&str, &DevMemory)]) -> impl Iterator<Item = Stray> {

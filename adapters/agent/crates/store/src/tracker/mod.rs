@@ -10,6 +10,7 @@ mod locate;
 mod memory;
 mod replicas;
 mod saved;
+mod servers;
 mod state;
 mod strays;
 
@@ -17,6 +18,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
+use tidings_agent_access::Mode;
 use tidings_agent_catalog::join_state::JoinState;
 use tidings_agent_catalog::{LiveCatalog, Watch};
 use tidings_agent_runtime::log::Log;
@@ -37,10 +39,13 @@ use self::locate::Tracking;
 use self::replicas::CLAIM_TIME;
 pub(crate) use self::replicas::{Claim, Replication};
 pub use self::saved::FILE;
-use self::saved::{PROPERTY, Saved};
+use self::saved::Saved;
+use self::servers::Servers;
 pub use self::state::StoreState;
 pub use self::strays::{Stray, StrayKind};
 use super::announce::{self, HostedStore, SERVICE};
+use crate::statement::MEMORY_PROPERTY;
+use crate::tls::StoreTls;
 
 /// An update reads a property of every member. It is followed by a pause this many times as long as it took, which bounds
 /// its share of the CPU in a large cluster.
@@ -74,6 +79,7 @@ struct Inner {
     saved: watch::Sender<Saved>,
     /// Requests an update.
     outdated: Notify,
+    tls: StoreTls,
 }
 
 impl StoreTracker {
@@ -109,6 +115,7 @@ impl StoreTracker {
             single,
             dev,
             is_private,
+            servers: Servers::new(self.tls().clone(), log.clone()),
             log: log.clone(),
         });
         saved.memory.dev.offer = context.offered_id().map(|id| Offer::new(id.to_owned()));
@@ -119,6 +126,18 @@ impl StoreTracker {
             // Separate, so that a slow disk delays no request.
             tokio::join!(tracker.follow(events), saved::write_changes(written, changes, file, node, log));
         }
+    }
+
+    pub fn tls(&self) -> &StoreTls {
+        &self.0.tls
+    }
+
+    /// How far a server authorizes forwarded requests.
+    pub(crate) fn acl_mode_of(&self, catalog: &LiveCatalog, host: &str) -> Mode {
+        let context = self.0.context.get().filter(|_| self.tls().is_required());
+        context
+            .and_then(|it| it.servers.acl_mode_of(host))
+            .unwrap_or_else(|| announce::mode_of(catalog, host))
     }
 
     /// Never waits.
@@ -207,10 +226,16 @@ impl StoreTracker {
     pub(super) fn replica_cluster(&self) -> tidings_replica::Cluster {
         let Some(context) = self.0.context.get() else { return tidings_replica::Cluster::default() };
         // An update changes all of these under this lock.
-        let (state, is_synced, peers, remembers_store) = {
+        let (state, is_synced, is_verifying, peers, remembers_store) = {
             let tracking = lock(&self.0.tracking);
-            let is_synced = self.0.location.borrow().is_some();
-            (self.state(), is_synced, tracking.peers.clone(), tracking.host().is_some())
+            let is_synced = self.0.location.borrow().is_some() && context.servers.is_synced();
+            (
+                self.state(),
+                is_synced,
+                tracking.is_verifying,
+                tracking.peers.clone(),
+                tracking.host().is_some(),
+            )
         };
         let known_store_host = match &state {
             StoreState::Here { .. } => Some(context.catalog.node().config().name.clone()),
@@ -221,7 +246,7 @@ impl StoreTracker {
         };
         // A host of version 0.2.0 leaves when it reboots, and agents that have started since do not remember its store.
         let known_store_host = known_store_host.or_else(|| announce::any_host(context.catalog.node()));
-        let is_complete = state != StoreState::Starting && context.catalog.is_complete();
+        let is_complete = state != StoreState::Starting && !is_verifying && context.catalog.is_complete();
         let is_standalone = is_synced && !remembers_store && context.has_nobody_to_join();
         let has_other_store = matches!(state, StoreState::Several(_) | StoreState::Replaced(_));
         tidings_replica::Cluster {
@@ -324,6 +349,7 @@ impl StoreTracker {
             return;
         }
         let mut announcements = context.catalog.watch(Watch::Service(SERVICE.into()));
+        let mut policies = self.tls().changes();
         let updates = async {
             context.catalog.synced().await;
             loop {
@@ -333,6 +359,8 @@ impl StoreTracker {
                 tokio::time::sleep(begun.elapsed() * PAUSE_FACTOR).await;
                 task::select! {
                     () = self.0.outdated.notified() => {}
+                    () = context.servers.changed.notified() => {}
+                    Ok(()) = policies.changed() => {}
                     Ok(()) = announcements.changed() => {}
                     () = tokio::time::sleep(STARTING_POLL_INTERVAL), if self.state() == StoreState::Starting => {}
                     () = tokio::time::sleep(valid_for.unwrap_or_default()), if valid_for.is_some() => {}
@@ -366,7 +394,7 @@ impl StoreTracker {
     /// Returns whether the event may change the state.
     fn on_event(&self, context: &Context, event: &Event) -> bool {
         let Event::Members(event) = event else {
-            return matches!(event, Event::Property { key, .. } if [PROPERTY, REPLICA_PROPERTY].contains(&&**key));
+            return matches!(event, Event::Property { key, .. } if [MEMORY_PROPERTY, REPLICA_PROPERTY].contains(&&**key));
         };
         let mut tracking = lock(&self.0.tracking);
         for name in event.members.iter().map(|member| member.name()) {
@@ -398,6 +426,8 @@ impl StoreTracker {
         if tracking.is_leaving {
             return None;
         }
+        let next_request = context.servers.refresh(&context.catalog, context.advert().is_some());
+        tracking.is_verifying = context.servers.is_pending();
         let location = tracking.locate(context);
         self.0.saved.send_if_modified(|saved| std::mem::replace(saved, tracking.saved.clone()) != *saved);
         self.0.location.send_if_modified(|known| {
@@ -417,6 +447,7 @@ impl StoreTracker {
         let memory = &tracking.saved.memory;
         let is_polling =
             memory.keys.is_some() || memory.dev.offer.is_some() || tracking.dev.lost_at.is_some();
-        is_polling.then_some(POLL_INTERVAL).or(tracking.claim.as_ref().map(|_| CLAIM_TIME))
+        let next_poll = is_polling.then_some(POLL_INTERVAL).or(tracking.claim.as_ref().map(|_| CLAIM_TIME));
+        next_poll.into_iter().chain(next_request).min()
     }
 }

@@ -9,6 +9,8 @@ use tidings_replica::{Advert, Peer, Quorum};
 use tidings_tokio::Handle;
 use tokio::time::Instant;
 
+use super::context::Context;
+
 /// Bytes of an advert; a larger one is ignored.
 const ADVERT_BYTES_MAX: usize = 8 << 10;
 /// How long a leader's own response counts. Gossip has caught up by then.
@@ -46,14 +48,19 @@ pub(crate) struct Claim {
 }
 
 /// The other members that have `-store=N`, sorted by name. Runs in time proportional to the number of members.
-pub(super) fn peers(node: &Handle) -> Vec<Peer> {
-    let (view, registry) = (node.view(), node.registry());
+pub(super) fn peers(context: &Context) -> Vec<Peer> {
+    let (node, verified) = (context.catalog.node(), context.servers.verified());
+    let (view, registry, is_replica) = (node.view(), node.registry(), context.advert().is_some());
     let others = view.iter().filter(|member| member.name() != view.local_name());
     let mut peers: Vec<Peer> = others
         .filter_map(|member| {
-            let text = registry
-                .property(member.name(), REPLICA_PROPERTY)
-                .filter(|it| it.len() <= ADVERT_BYTES_MAX)?;
+            let gossiped = registry.property(member.name(), REPLICA_PROPERTY);
+            let text = match &verified {
+                Some(all) if is_replica => all.get(member.name())?.advert.as_deref(),
+                Some(all) => all.get(member.name())?.advert.as_ref().and(gossiped),
+                None => gossiped,
+            };
+            let text = text.filter(|it| it.len() <= ADVERT_BYTES_MAX)?;
             let advert = serde_json::from_str(text).ok()?;
             Some(Peer { node: member.name().to_owned(), is_alive: member.status() == Status::Alive, advert })
         })

@@ -12,11 +12,10 @@ use tidings_tokio::Handle;
 use tokio::sync::watch;
 
 use super::memory::Memory;
+use crate::statement::MEMORY_PROPERTY;
 
 /// The file in the data directory.
 pub const FILE: &str = "known-store.json";
-/// The property that holds a member's [`Memory`] as JSON.
-pub(super) const PROPERTY: &str = "tidings.store";
 /// Pause before a failed write is retried.
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
 
@@ -82,9 +81,9 @@ pub(super) async fn write_changes(
 async fn publish(node: &Handle, memory: &Memory) -> Result<(), String> {
     let value = (*memory != Memory::default()).then(|| to_json(memory));
     let result = match value {
-        value if value == node.property(&node.config().name, PROPERTY) => Ok(()),
-        Some(value) => node.set_property(PROPERTY, value).await,
-        None => node.delete_property(PROPERTY).await,
+        value if value == node.property(&node.config().name, MEMORY_PROPERTY) => Ok(()),
+        Some(value) => node.set_property(MEMORY_PROPERTY, value).await,
+        None => node.delete_property(MEMORY_PROPERTY).await,
     };
     result.map_err(|error| error.to_string())
 }

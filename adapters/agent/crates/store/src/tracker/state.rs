@@ -54,6 +54,8 @@ pub enum AwayCause {
     WithoutStore,
     /// The host's agent is a spare, so it has lost its files.
     WithoutData,
+    /// This agent requires TLS, and has no verified connection to the host.
+    Unverified,
     /// The host was a `-dev` agent, and has stopped or failed. This state ends by itself.
     LostFromMemory,
 }
@@ -120,6 +122,13 @@ impl fmt::Display for Away {
             AwayCause::WithoutStore => ("has been running without the store since", "Restart it with -store"),
             AwayCause::WithoutData => {
                 ("has been running without the store since", "Restart it with its old data directory")
+            }
+            AwayCause::Unverified => {
+                let host = Quoted(&self.host);
+                return write!(
+                    f,
+                    "the store host {host} could not be verified with TLS. Check 'store_tls' and the certificates on both agents"
+                );
             }
             AwayCause::LostFromMemory => {
                 return write!(

@@ -1,8 +1,10 @@
-//! TLS of the HTTP server: its certificate, and those of its clients.
+//! The certificates of the HTTP server and its clients, and those with which agents identify the store.
 
+pub mod authorities;
 mod clients;
 mod der;
 mod error;
+pub mod identity;
 mod profile;
 mod server;
 mod validity;

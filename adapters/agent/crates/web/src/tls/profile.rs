@@ -12,6 +12,7 @@ const BASIC_CONSTRAINTS: &[u8] = &[0x55, 0x1d, 0x13];
 const KEY_USAGE: &[u8] = &[0x55, 0x1d, 0x0f];
 const EXTENDED_KEY_USAGE: &[u8] = &[0x55, 0x1d, 0x25];
 const ANY_PURPOSE: &[u8] = &[0x55, 0x1d, 0x25, 0x00];
+const SERVER_AUTH: &[u8] = &[0x2b, 0x06, 0x01, 0x05, 0x05, 0x07, 0x03, 0x01];
 const CLIENT_AUTH: &[u8] = &[0x2b, 0x06, 0x01, 0x05, 0x05, 0x07, 0x03, 0x02];
 const P521: &[u8] = &[0x2b, 0x81, 0x04, 0x00, 0x23];
 /// In the first byte of the key usage.
@@ -30,6 +31,7 @@ pub(super) struct Profile {
     pub(super) intermediates_max: usize,
     /// Its extended key usage does not exclude client authentication.
     pub(super) allows_clients: bool,
+    pub(super) allows_servers: bool,
 }
 
 impl Profile {
@@ -38,7 +40,7 @@ impl Profile {
         let fields = Fields::of(certificate)?;
         // Version 1 has no extensions, so old root certificates cannot say that they are CAs.
         let (mut is_ca, mut may_sign) = (fields.is_version_1, true);
-        let (mut intermediates_max, mut allows_clients) = (usize::MAX, true);
+        let (mut intermediates_max, mut allows_clients, mut allows_servers) = (usize::MAX, true, true);
         for extension in &fields.extensions {
             let parts = elements(extension)?;
             let value = parts.last()?.value();
@@ -55,8 +57,9 @@ impl Profile {
                 // The tag, the length and the number of unused bits come first.
                 KEY_USAGE => may_sign = value.get(3).is_none_or(|bits| bits & KEY_CERT_SIGN != 0),
                 EXTENDED_KEY_USAGE => {
-                    allows_clients =
-                        sequence(value)?.iter().any(|it| [CLIENT_AUTH, ANY_PURPOSE].contains(&it.value()));
+                    let usages = sequence(value)?;
+                    [allows_clients, allows_servers] = [CLIENT_AUTH, SERVER_AUTH]
+                        .map(|usage| usages.iter().any(|it| [usage, ANY_PURPOSE].contains(&it.value())));
                 }
                 _ => {}
             }
@@ -69,6 +72,7 @@ impl Profile {
             is_ca: is_ca && may_sign,
             intermediates_max,
             allows_clients,
+            allows_servers,
             issuer: fields.issuer,
             subject: fields.subject,
         })

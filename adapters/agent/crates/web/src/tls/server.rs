@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use rustls::ServerConfig;
-use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier as _;
 use tidings_net::tls::{certificates, private_key, provider};
 use tokio::sync::watch;
@@ -84,12 +84,8 @@ impl Loaded {
         clients: Option<&Path>,
         requires_client_cert: bool,
     ) -> Result<Loaded, CertificateError> {
-        let chain = certificates(cert).map_err(CertificateError::Certificate)?;
-        if chain.first().and_then(|leaf| Fields::of(leaf)).is_some_and(|leaf| leaf.is_version_1) {
-            return Err(CertificateError::Version1(cert.to_owned()));
-        }
+        let (chain, private) = read_pair(cert, key)?;
         let validity = Validity::of(&chain);
-        let private = private_key(key).map_err(CertificateError::Key)?;
         let builder =
             ServerConfig::builder_with_provider(provider()).with_safe_default_protocol_versions()?;
         let clients = clients.map(|path| Clients::of(path, requires_client_cert)).transpose()?;
@@ -124,6 +120,18 @@ impl Loaded {
             (_, None) => Ok(()),
         }
     }
+}
+
+/// Reads a certificate chain and its key.
+pub(super) fn read_pair(
+    cert: &Path,
+    key: &Path,
+) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>), CertificateError> {
+    let chain = certificates(cert).map_err(CertificateError::Certificate)?;
+    if chain.first().and_then(|leaf| Fields::of(leaf)).is_some_and(|leaf| leaf.is_version_1) {
+        return Err(CertificateError::Version1(cert.to_owned()));
+    }
+    Ok((chain, private_key(key).map_err(CertificateError::Key)?))
 }
 
 #[cfg(test)]

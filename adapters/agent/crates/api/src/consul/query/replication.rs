@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use http::{Method, StatusCode};
 use serde_json::Value;
+use tidings_agent_access::Mode;
 use tidings_agent_member::lookup::query::PreparedQuery;
 use tidings_agent_member::lookup::query_set::{Changes, Draft, QuerySet};
 use tidings_agent_store::ApiError;
@@ -131,7 +132,9 @@ pub(crate) async fn serve(
     }
     let mut offered: Vec<PreparedQuery> =
         serde_json::from_slice(&request.body).map_err(|it| Response::bad(it.to_string()))?;
-    offered.truncate(BATCH.0);
+    // A handover carries no token, so any member could use it to define queries.
+    let is_protected = api.control.store().tls().is_required() && api.control.gate().mode() == Mode::Enforced;
+    offered.truncate(if is_protected { 0 } else { BATCH.0 });
     adopt(api, backend, &offered).await?;
     Ok(Response::json(Value::Null))
 }
@@ -184,7 +187,7 @@ async fn hand_over(api: &ConsulApi, offered: &mut HashSet<String>) -> Result<(),
         };
         queries.change_own(drop_taken).await.map_err(Response::refused)?;
         for PreparedQuery { id, name, .. } in left {
-            let why = "the store is full or already has a query with that name";
+            let why = "the store is full, requires a token, or already has a query with that name";
             let advice = "To use the store's version instead, delete the query on this agent";
             api.control.log().warn(
                 "store",

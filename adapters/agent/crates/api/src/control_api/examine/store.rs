@@ -13,14 +13,14 @@ use tidings_agent_store::tracker::{Location, StoreState};
 use tidings_agent_web::params::Params;
 use tidings_agent_web::request::Request;
 use tidings_agent_web::response::Body;
-use tidings_core::{CommandError, RequestError};
+use tidings_core::RequestError;
+use tidings_core::registry::VERSION_PROPERTY;
 use tidings_replica::Role;
-use tidings_tokio::Error;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
 use super::finding::Finding;
-use super::{divergence, other_stores, settings};
+use super::{divergence, other_stores, settings, store_tls};
 
 /// The path at which the store host gives its [`own_finding`] to other members. HTTP does not serve it.
 pub(crate) const PATH: &str = "/member/store/finding";
@@ -77,7 +77,9 @@ pub async fn examine(control: &Control) -> Examined {
     }
     let location = control.store().location();
     if let Some(replication) = &location.replication {
-        let report = ReplicaReport::gather(control.node(), location.id.as_deref(), replication).await;
+        let report =
+            ReplicaReport::gather(control.node(), control.store().tls(), location.id.as_deref(), replication)
+                .await;
         return Examined {
             finding: divergence::problem(&report).or_else(|| of_replicas(&report, location.id.is_some())),
             report: Some(report),
@@ -148,6 +150,7 @@ fn out_of_space(host: &str, error: &str) -> Finding {
 /// Problems that leave the store working.
 pub(crate) fn warnings(control: &Control, report: Option<&ReplicaReport>) -> Vec<Finding> {
     let mut found = other_stores::findings(control);
+    found.extend(store_tls::findings(control));
     let Some(report @ ReplicaReport { replicas, leader, leader_status, .. }) = report else { return found };
     found.extend(divergence::warnings(report));
     for ReplicaRow { node, sync_ms, contact, .. } in replicas {
@@ -213,15 +216,16 @@ pub(crate) fn own_finding(control: &Control) -> Option<Finding> {
 /// Asks the store host, over the same kind of connection that forwarded requests use.
 async fn of_host(control: &Control, host: String) -> Option<Finding> {
     let request = write_request(&Request::of_agent(Method::GET, PATH.to_owned()), &Params::default());
-    let exchange = async { control.node().ask_member(&host, request, ACCEPT_TIMEOUT).await?.whole().await };
+    let exchange = control.store().tls().ask(control.node(), &host, request, ACCEPT_TIMEOUT);
+    let version = control.node().property(&host, VERSION_PROPERTY);
+    let knows_request = version.is_some_and(|it| !it.starts_with("0.1.") && !it.starts_with("0.2."));
     let reason = match timeout(RESPONSE_TIMEOUT, exchange).await {
         Ok(Ok(response)) => {
             let Body::Written(json) = read_answer(&response).ok()?.body else { return None };
             return serde_json::from_slice(json.plain()).ok()?;
         }
-        Ok(Err(Error::Command(CommandError::Request(
-            RequestError::NotReached { reason, .. } | RequestError::AnswerLost { reason, .. },
-        )))) => reason,
+        Ok(Err(RequestError::NotReached { reason, .. } | RequestError::AnswerLost { reason, .. })) => reason,
+        Ok(Err(RequestError::Refused { reason, .. })) if knows_request => reason,
         // Version 0.2.0 rejects the request, which shows that the host is reachable.
         Ok(Err(_)) => return None,
         Err(_) => format!("no response within {} s", RESPONSE_TIMEOUT.as_secs()),
@@ -290,7 +294,7 @@ pub(super) fn suggestions(control: &Control) -> Vec<Finding> {
     );
     let advice = format!(
         "To replicate it, take a backup, set `store = {}` in the overlay on {host}, and restart that agent. With ACLs or \
-         TLS between agents, it also needs the other servers' `store_key`.",
+         TLS between agents, it also needs the other servers' `store_key`, or `store_tls`.",
         if others < 4 { 3 } else { 5 }
     );
     vec![Finding::new("store-single-copy", vec![host.clone()], seen, advice)]

@@ -9,7 +9,7 @@ use nix::errno::Errno;
 use nix::unistd::{AccessFlags, access};
 use tidings_agent_api::consul;
 use tidings_agent_catalog::base_action;
-use tidings_agent_config::{AgentConfig, StoreConfig};
+use tidings_agent_config::{AgentConfig, ConfigError, StoreConfig};
 use tidings_agent_member::persist::DataError;
 use tidings_agent_member::persist::data_dir::QUERIES;
 use tidings_agent_member::persist::snapshot::is_foreign;
@@ -17,6 +17,7 @@ use tidings_agent_member::persist::store_files::{self, Holds};
 use tidings_agent_runtime::util::errors::{FileError, ListenError};
 use tidings_agent_runtime::util::files::{parent, writable};
 use tidings_agent_store::disk;
+use tidings_agent_store::tls::TlsError;
 use tidings_agent_web::Endpoint;
 use tidings_agent_web::tls::Validity;
 use tidings_client::socket_path;
@@ -160,6 +161,14 @@ fn check_certificates(config: &AgentConfig, found: &mut Findings) {
         let loaded = found.add_if_failed(consul::load_certificates(http)).flatten();
         if let Some(problem) = loaded.and_then(|certificates| certificates.problem()) {
             found.add(&problem, Some("Renew the certificate, or correct this host's clock".to_owned()));
+        }
+    }
+    let policy = found.add_if_failed(config.registry.store_tls.load().map_err(ConfigError::from));
+    if let Some(problem) = policy.and_then(|policy| policy.own_problem()) {
+        // Servers may not ask for a client's certificate.
+        match config.registry.store_tls.is_server {
+            true => found.add(&TlsError::Own(problem), None),
+            false => found.warn(&format!("Warning: {}", TlsError::Own(problem))),
         }
     }
     // These are read for each connection, so the agent starts without them.

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::dev::DevMemory;
 use crate::announce::Announcement;
+use crate::statement::Statements;
 
 /// Removals that an agent remembers. An agent that was down for more of them needs a `force-leave`.
 const REMOVALS_MAX: usize = 8;
@@ -27,6 +28,9 @@ pub(super) struct Memory {
     pub(super) keys: Option<u64>,
     #[serde(skip_serializing_if = "DevMemory::is_empty")]
     pub(super) dev: DevMemory,
+    /// This agent is a server that requires TLS, and another member uses its store. Every update sets it again.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_confirmed: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -108,6 +112,23 @@ impl Memory {
         let count = before.saturating_add((used.host != name).into());
         (used.host, used.renamed) = (name.to_owned(), Renamed::new(node_id.to_owned(), count));
         count
+    }
+
+    /// Drops the memories of unverified members once the only announced store is in use, because they can then only be
+    /// wrong. Until then they count, because they expose a host that has lost its disk. An agent without a memory takes a
+    /// server's word. `verified` is `None` unless TLS is required.
+    pub(super) fn drop_unverified(&mut self, cluster: &mut Cluster, verified: Option<&Statements>) {
+        self.is_confirmed = false;
+        let (Some(verified), [store]) = (verified, &cluster.stores[..]) else { return };
+        let is_in_use = cluster.peers.iter().any(|(name, peer)| match (&self.used, &peer.used) {
+            (Some(own), Some(used)) => own.id == store.id && used.id == own.id && used.renamed == own.renamed,
+            (None, Some(used)) => used.id == store.id && peer.is_confirmed && verified.contains_key(&**name),
+            (_, None) => false,
+        });
+        if is_in_use {
+            self.is_confirmed = store.host == cluster.me || store.replicas.contains(&cluster.me);
+            cluster.peers.retain(|(name, _)| verified.contains_key(&**name));
+        }
     }
 
     /// Decides which store to use, and remembers it.

@@ -1,0 +1,168 @@
+//! The `tls` commands, and which certificates and settings an agent accepts.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+
+use rcgen::{
+    BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, date_time_ymd,
+};
+use serde_json::{Value, json};
+
+use super::{CA, CLIENT, SERVER, configure, create_certificates, run, settings};
+
+/// Checks the configuration of a store host.
+fn check(dir: &Path, settings: &Value) -> Result<String, String> {
+    run(
+        dir,
+        &format!(
+            "agent -check-config -bind=127.0.0.1 -store -data-dir=data {}",
+            configure(dir, "agent", settings)
+        ),
+    )
+}
+
+#[test]
+fn the_commands_number_their_files_and_never_replace_one() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    create_certificates(dir);
+    run(dir, "tls ca create -domain=example -name-constraint").unwrap();
+    for (flags, stem) in
+        [("-server", "dc1-server-consul-1"), ("-cli -dc=fra -domain=example", "fra-cli-example-0")]
+    {
+        let printed = run(dir, &format!("tls cert create {flags}")).unwrap();
+        assert!(printed.contains(&format!("==> Saved {stem}.pem\n==> Saved {stem}-key.pem\n")), "{printed}");
+        assert_eq!(
+            dir.join(format!("{stem}-key.pem")).metadata().unwrap().permissions().mode() & 0o777,
+            0o600
+        );
+    }
+    let files = dir.read_dir().unwrap().count();
+    for (words, expected) in [
+        ("ca create", "consul-agent-ca.pem already exists."),
+        ("ca create -domain=../x", "not a valid DNS name"),
+        ("ca create -domain=x -additional-name-constraint=y", "requires -name-constraint"),
+        ("cert create", "exactly one of"),
+        ("cert create -server -client", "exactly one of"),
+        ("cert create -client -node=a", "-node requires -server"),
+        ("cert create -server -days=0", "-days"),
+        ("cert create -server -dc=a/b", "not a valid DNS name"),
+        ("cert create -server -additional-ipaddress=host", "-additional-ipaddress"),
+        ("cert create -server -domain=missing", "missing-agent-ca.pem: no such file"),
+        ("cert create -server -key=example-agent-ca-key.pem", "does not belong"),
+        (
+            "cert create -server -ca=dc1-client-consul-0.pem -key=dc1-client-consul-0-key.pem",
+            "no CA certificate",
+        ),
+        ("cert create -server -domain=example -additional-dnsname=other.org", "NameConstraint"),
+    ] {
+        let error = run(dir, &format!("tls {words}")).unwrap_err();
+        assert!(error.contains(expected), "{words}: {error}");
+    }
+    assert_eq!(dir.read_dir().unwrap().count(), files);
+}
+
+#[test]
+fn incomplete_settings_are_rejected() {
+    let dir = tempfile::tempdir().unwrap();
+    create_certificates(dir.path());
+    check(dir.path(), &settings("require", CA, SERVER)).unwrap();
+    for (settings, expected) in [
+        (settings("", CA, SERVER), "need 'store_tls'"),
+        (settings("required", CA, SERVER), "must be off, accept, prefer or require"),
+        (settings("require", "", SERVER), "needs 'store_tls_ca_file'"),
+        (settings("accept", CA, ""), "tls cert create -server"),
+        (settings("accept", CA, CLIENT), "not for the name server.dc1.consul"),
+        (json!({"store_tls": "off", "store_tls_require_client_cert": true}), "needs store_tls = \"require\""),
+    ] {
+        let error = check(dir.path(), &settings).unwrap_err();
+        assert!(error.contains(expected), "{settings}: {error}");
+    }
+}
+
+#[test]
+fn every_certificate_of_a_chain_must_be_valid() {
+    type Edit = fn(&mut CertificateParams);
+    let expired: Edit = |it| it.not_after = date_time_ymd(2001, 1, 1);
+    let only_clients: Edit = |it| it.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
+    // The root, the intermediate CA, or the server's certificate.
+    let cases: [(usize, Edit, Option<&str>); 10] = [
+        (2, |_| {}, None),
+        (2, expired, Some("expired on 2001-01-01")),
+        (2, |it| it.not_before = date_time_ymd(3000, 1, 1), Some("or the clock is wrong")),
+        (2, only_clients, Some("unusable")),
+        (1, expired, Some("intermediate CA")),
+        (1, |it| it.is_ca = IsCa::ExplicitNoCa, Some("unusable")),
+        (0, expired, Some("has a CA that expired")),
+        (0, only_clients, Some("extended key usage")),
+        (0, |it| it.is_ca = IsCa::ExplicitNoCa, Some("no CA certificate")),
+        (0, |it| it.is_ca = IsCa::Ca(BasicConstraints::Constrained(0)), Some("not signed by a CA")),
+    ];
+    let dir = tempfile::tempdir().unwrap();
+    for (position, edit, expected) in cases {
+        let keys = [(); 3].map(|()| KeyPair::generate().unwrap());
+        let mut params = ["root", "intermediate", "server.dc1.consul"].map(|name| {
+            let mut params = CertificateParams::new([name.to_owned()]).unwrap();
+            params.distinguished_name.push(rcgen::DnType::CommonName, name);
+            params
+        });
+        params[..2].iter_mut().for_each(|it| it.is_ca = IsCa::Ca(BasicConstraints::Unconstrained));
+        edit(&mut params[position]);
+        let pem = |own: usize, by: usize| {
+            params[own].signed_by(&keys[own], &Issuer::from_params(&params[by], &keys[by])).unwrap().pem()
+        };
+        for (file, text) in
+            [(CA, pem(0, 0)), ("own.pem", pem(2, 1) + &pem(1, 0)), ("own-key.pem", keys[2].serialize_pem())]
+        {
+            fs::write(dir.path().join(file), text).unwrap();
+        }
+        match (check(dir.path(), &settings("require", CA, "own")), expected) {
+            (Ok(_), None) => {}
+            (Err(error), Some(expected)) if error.contains(expected) => {}
+            other => panic!("certificate {position}: {other:?}"),
+        }
+    }
+}
+
+#[test]
+fn consul_mode_translates_what_keeps_the_protection() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    create_certificates(dir);
+    fs::create_dir(dir.join("upgraded")).unwrap();
+    fs::write(dir.join("upgraded/consul-mode"), "").unwrap();
+    let files = format!(r#"ca_file = "{CA}" cert_file = "{SERVER}.pem" key_file = "{SERVER}-key.pem""#);
+    let all = format!("{files} verify_incoming = true verify_outgoing = true verify_server_hostname = true");
+    let (server, key) = ("server = true bootstrap_expect = 3", r#"store_key = "QUJDREVGR0hJSktMTU5PUA==""#);
+    // The mode, and whether clients need a certificate.
+    for (data, consul, overlay, expected) in [
+        ("new", format!("{server} {all}"), "", json!(["require", true])),
+        ("new", format!("{server} tls {{ internal_rpc {{ {all} }} }}"), "", json!(["require", true])),
+        ("new", format!("{server} {all} auto_encrypt {{ allow_tls = true }}"), "", json!(["require", null])),
+        ("new", format!(r#"ca_file = "{CA}" auto_encrypt {{ tls = true }}"#), "", json!(["require", null])),
+        ("new", format!("{server} {files} verify_outgoing = true"), key, json!(["prefer", null])),
+        ("new", format!("{server} {files}"), "", json!([null, null])),
+        ("upgraded", format!("{server} {all}"), key, json!([null, null])),
+        (
+            "upgraded",
+            format!("{server} {all}"),
+            &format!(r#"{key} store_tls = "accept""#),
+            json!(["accept", null]),
+        ),
+        ("upgraded", format!("{server} {all}"), r#"store_tls = "require""#, json!(["require", true])),
+    ] {
+        fs::write(dir.join("consul.hcl"), &consul).unwrap();
+        fs::write(dir.join("overlay.hcl"), format!("accept_gossip_encryption = true\n{overlay}")).unwrap();
+        let flags = format!("-bind=127.0.0.1 -encrypt={} -data-dir={data}", super::GOSSIP_KEY);
+        let printed =
+            run(dir, &format!("migrate config -config-file=consul.hcl -consul-overlay=overlay.hcl {flags}"))
+                .unwrap();
+        let ours: Value = serde_json::Deserializer::from_str(&printed).into_iter().next().unwrap().unwrap();
+        assert_eq!(
+            json!([ours["store_tls"], ours["store_tls_require_client_cert"]]),
+            expected,
+            "{data}: {consul}"
+        );
+    }
+}
