@@ -95,7 +95,7 @@ impl Batches {
 
     /// The same, if this node has seen no sign of a fault.
     fn trusted_tree(&mut self, now: Time, swim: &Swim) -> Option<&Tree> {
-        if swim.probing.timely_acks < ACKS_MIN || swim.leaving || swim.own_name.is_in_doubt() {
+        if swim.probing.history.timely_acks < ACKS_MIN || swim.leaving || swim.own_name.is_in_doubt() {
             return None;
         }
         self.tree(now, swim)?;
@@ -237,7 +237,7 @@ impl Registry {
 
     pub(crate) fn on_batch_overdue(&mut self, cx: &mut Context, swim: &mut Swim) {
         if self.batches.expected.front().is_some_and(|it| it.is_submission) {
-            swim.probing.timely_acks = 0;
+            swim.probing.history.timely_acks = 0;
         }
         self.flush_batches(cx, swim);
     }

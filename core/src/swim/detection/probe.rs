@@ -133,7 +133,7 @@ impl Swim {
         // The socket may have been stalled until the probe was over, as in `on_probe_end`.
         let Some(mut probe) = self.probing.current.take() else { return };
         probe.late = true;
-        self.probing.timely_acks = 0;
+        self.probing.history.timely_acks = 0;
         let (late, seq) = (probe.target.name.clone(), probe.seq);
         cx.trace(|| Decision::ProbeLate { target: late, seq });
         let me = self.me.clone();
@@ -321,7 +321,8 @@ impl Swim {
     pub(crate) fn on_ack(&mut self, cx: &mut Context, from: SocketAddr, seq: u32) -> Option<RoundTrip> {
         if let Some(probe) = self.probing.current.take_if(|probe| probe.seq == seq) {
             self.awareness.on_success(cx);
-            self.probing.timely_acks = self.probing.timely_acks.saturating_add(u8::from(!probe.late));
+            self.probing.history.timely_acks =
+                self.probing.history.timely_acks.saturating_add(u8::from(!probe.late));
             if probe.is_refused {
                 self.firewalls.insert(&probe.target.name);
             }

@@ -14,6 +14,8 @@ pub(crate) struct ProbeHistory {
     latest: u32,
     /// Probes answered and probes ended, from that interval backwards.
     counts: [(u8, u8); INTERVALS],
+    /// Consecutive probes that were answered in time, as evidence that the network loses no packets.
+    pub(crate) timely_acks: u8,
 }
 
 impl ProbeHistory {
@@ -35,6 +37,6 @@ impl ProbeHistory {
         let passed = (latest.wrapping_sub(self.latest) as usize).min(INTERVALS);
         let mut counts = [(0, 0); INTERVALS];
         counts[passed..].copy_from_slice(&self.counts[..INTERVALS - passed]);
-        ProbeHistory { latest, counts }
+        ProbeHistory { latest, counts, ..*self }
     }
 }

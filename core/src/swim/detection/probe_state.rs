@@ -61,8 +61,6 @@ pub(crate) struct ProbeState {
     pub(crate) port_tested: Option<NonZeroU16>,
     /// How many of the next round robin targets get a port test.
     pub(crate) random_port_tests: u8,
-    /// Consecutive probes that were answered in time, as evidence that the network loses no packets.
-    pub(crate) timely_acks: u8,
     pub(crate) history: ProbeHistory,
     /// Suspects that this node has to confirm.
     pub(crate) suspects: Vec<Name>,
