@@ -82,7 +82,7 @@ def wait_for_leader(hosts: list[Host], state: str) -> Host:
 
 def main() -> None:
     shell("ip link add hosts up type bridge")
-    for text in ["cat > tidings.hcl", "token create operator", "> keyring", "openssl req", "> store.hcl"]:
+    for text in ["cat > tidings.hcl", "token create operator", "> keyring", "tls ca create", "> store.hcl"]:
         shell(documented(text))
     hosts = [Host(number) for number in (1, 2, 3)]
     leader = wait_for_leader(hosts, "can lose 1 of its 3 voters")

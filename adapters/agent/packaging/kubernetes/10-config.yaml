@@ -1,4 +1,4 @@
-# The configuration that all agents share. Keys and token hashes are in Secrets.
+# The configuration that all agents share. Keys, certificates and token hashes are in Secrets.
 apiVersion: v1
 kind: ConfigMap
 metadata:

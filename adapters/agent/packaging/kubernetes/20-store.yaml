@@ -69,7 +69,7 @@ spec:
             - -advertise=$(POD_IP)
             - -data-dir=/var/lib/tidings
             - -config-file=/etc/tidings/config/tidings.hcl
-            - -config-file=/etc/tidings/secrets/tokens.hcl
+            - -config-dir=/etc/tidings/secrets
             - -config-file=/etc/tidings/store/store.hcl
             - -store=3
           env:

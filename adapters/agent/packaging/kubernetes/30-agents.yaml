@@ -63,7 +63,7 @@ spec:
             - -advertise=$(POD_IP)
             - -data-dir=/var/lib/tidings
             - -config-file=/etc/tidings/config/tidings.hcl
-            - -config-file=/etc/tidings/secrets/tokens.hcl
+            - -config-dir=/etc/tidings/secrets
           env:
             - name: NODE_NAME
               valueFrom:

@@ -14,6 +14,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable
+from http.client import HTTPConnection
 from pathlib import Path
 
 from kubelet import GATEWAY, NODES, PODS, Kubelet, Pod, get, run
@@ -43,9 +44,9 @@ def wait(what: str, condition: Callable[[], object], meanwhile: Callable[[], Non
     raise TimeoutError(f"{what}: {last}")
 
 
-def documented(text: str) -> str:
+def documented(text: str, agent: Path = AGENT) -> str:
     """The shell block on the page that contains this text."""
-    (block,) = (it for it in re.findall(r"```sh\n(.*?)```", (AGENT / "docs/kubernetes.md").read_text(), re.S) if text in it)
+    (block,) = (it for it in re.findall(r"```sh\n(.*?)```", (agent / "docs/kubernetes.md").read_text(), re.S) if text in it)
     return block
 
 
@@ -114,8 +115,8 @@ def check_cluster(kubelet: Kubelet, service: str) -> Callable[..., str]:
     return tidings
 
 
-def install(kubelet: Kubelet) -> None:
-    run("bash", "-ec", "cd manifests\n" + documented("create secret"))
+def install(kubelet: Kubelet, agent: Path = AGENT) -> None:
+    run("bash", "-ec", "cd manifests\n" + documented("create secret", agent))
     # This fails on unknown fields, and on any violation of the Pod Security Standard.
     run("kubectl", "apply", "--dry-run=server", "--validate=strict", "--warnings-as-errors", "-f", "manifests")
 
@@ -125,6 +126,14 @@ def install(kubelet: Kubelet) -> None:
     tidings = check_cluster(kubelet, "web")
     tidings("kv put", "key", "value")
     print(tidings("doctor"))
+
+
+def assert_tls_is_required(kubelet: Kubelet) -> None:
+    headers = {"X-Consul-Token": Path("manifests/operator.token").read_text().strip()}
+    for pod in kubelet.pods.values():
+        connection = HTTPConnection(pod.ip, 8500, timeout=10)
+        connection.request("GET", "/metrics", headers=headers)
+        assert b"\ntidings_store_tls_required 1\n" in connection.getresponse().read(), pod.name
 
 
 def sync_and_read(kubelet: Kubelet) -> None:
@@ -188,7 +197,7 @@ def upgrade(kubelet: Kubelet, program: Path, manifests: Path) -> None:
     # The agents of 0.3.0 do not tolerate taints.
     if not any("tolerations:" in file.read_text() for file in manifests.glob("*.yaml")):
         run("kubectl", "taint", "node", NODES[-1], "dedicated-")
-    install(kubelet)
+    install(kubelet, manifests.parents[1])
     run("kubectl", "apply", "-f", MANIFESTS)
     Rollout(kubelet).finish()
     assert all(pod["spec"]["containers"][0]["image"] != "tidings:released" for pod in get("pods")["items"])
@@ -217,6 +226,7 @@ def main() -> None:
         return roll_back(kubelet)
     shutil.copytree(MANIFESTS, "manifests")
     install(kubelet)
+    assert_tls_is_required(kubelet)
     roll_out_with_a_pending_replica(kubelet)
     restart_all_replicas(kubelet)
 
