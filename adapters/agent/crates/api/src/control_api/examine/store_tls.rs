@@ -21,18 +21,17 @@ pub(super) fn findings(control: &Control) -> Vec<Finding> {
     let findings = results.filter_map(|(member, result)| match result {
         Ok(expiry) if expiry - env::now() > EXPIRY_WARNING => None,
         Ok(expiry) => {
-            let seen =
-                format!("This member's certificate for the store, or its CA, is valid only until {expiry}.");
+            let seen = format!("The store certificate of {member}, or its CA, is valid only until {expiry}.");
             Some(Finding::new("store-tls-expiry", vec![member], seen, RENEW))
         }
         Err(problem) => {
             let seen = match &problem {
                 Problem::Certificate(why) if member == *own => format!("{}.", TlsError::Own(why.clone())),
                 _ if tls.is_required() => {
-                    format!("This member claims to be a server, but {own} does not use it: {problem}.")
+                    format!("{member} claims to be a server, but {own} does not use it: {problem}.")
                 }
                 _ => {
-                    format!("This member claims to be a server, but {own} cannot use TLS with it: {problem}.")
+                    format!("{member} claims to be a server, but {own} cannot use TLS with it: {problem}.")
                 }
             };
             Some(Finding::new("store-tls", vec![member], seen, advice(&problem)))
