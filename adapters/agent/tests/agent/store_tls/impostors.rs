@@ -273,7 +273,8 @@ async fn false_leaders_and_spares_receive_nothing_even_when_a_voter_is_missing()
     assert_eq!(code, 0, "{printed}");
     cluster.replicas.retain(|(name, _)| name != "c");
     let status = cluster.status_is(0, "can lose 1");
-    assert!(status.contains("\nz ") && !status.contains("spare-"), "{status}");
+    assert!(status.contains("\nz ") && !status.contains("\nspare-"), "{status}");
+    assert!(status.contains("Note: spare-0 claims to be a server"), "{status}");
     assert_real_store_is_used(&cluster, &impostors).await;
 }
 
