@@ -137,8 +137,18 @@ impl Impostor {
         announce::publish(&self.node, Some(&store), AclMode::Enforced, None).await.unwrap();
     }
 
+    /// Until `a` knows that another member uses its store, it believes any member that says that it has lost its disk.
+    async fn wait_until_the_store_is_in_use(&self) {
+        poll_async(async || {
+            let memory = self.json_property("a", "tidings.store").await;
+            if memory["is_confirmed"] == true { Ok(()) } else { Err(memory.to_string()) }
+        })
+        .await;
+    }
+
     /// Also claims that the real store was removed, and that the cluster uses the false one.
     async fn pose_as_host(&self) {
+        self.wait_until_the_store_is_in_use().await;
         let real = &self.json_property("a", "tidings.store").await["used"]["id"];
         let used = json!({"id": FALSE_STORE, "host": self.node.config().name, "term": 9});
         let memory = json!({"used": used, "removed": [{"id": real, "term": u64::MAX}]});
@@ -212,6 +222,8 @@ async fn false_store_hosts_receive_nothing_and_cause_no_outage() {
     cluster.agent("a").stop("TERM");
     assert_eq!(call(&cluster.client, "PUT", "/v1/kv/secret", "false value").await.status, 500);
     cluster.agent("a").come_back();
+    assert_real_store_is_used(&cluster, &impostors).await;
+    impostors[0].wait_until_the_store_is_in_use().await;
     cluster.start("newcomer", &[&configure(cluster.path(), "newcomer", &with_acls(CLIENT))]);
     assert_real_store_is_used(&cluster, &impostors).await;
 

@@ -128,6 +128,14 @@ impl Memory {
         if is_in_use {
             self.is_confirmed = store.host == cluster.me || store.replicas.contains(&cluster.me);
             cluster.peers.retain(|(name, _)| verified.contains_key(&**name));
+        } else if self.used.as_ref().is_some_and(|own| own.id == store.id) {
+            // Otherwise, a forged removal that arrives before any true memory would erase this one for good.
+            let removes = |removal: &Removal| removal.id == store.id;
+            for (name, peer) in &mut cluster.peers {
+                if !verified.contains_key(&**name) && peer.removed.iter().any(removes) {
+                    Arc::make_mut(peer).removed.retain(|removal| !removes(removal));
+                }
+            }
         }
     }
 

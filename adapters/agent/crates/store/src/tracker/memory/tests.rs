@@ -242,3 +242,19 @@ fn a_replicated_store_stays_in_use_when_its_replicas_are_renamed() {
         assert!(memory.used.is_some());
     }
 }
+
+#[test]
+fn with_tls_a_forged_removal_cannot_erase_the_memory_of_an_announced_store() {
+    let forged = Memory { removed: vec![Removal { id: "1".into(), term: u64::MAX }], ..using("2", "x") };
+    for host in ["me", "h"] {
+        let (mut own, honest) = (using("1", host), using("1", host));
+        let mut is_used = |peers: &[(&str, &Memory)]| {
+            let mut cluster = cluster(&[live("1", host)], peers);
+            own.drop_unverified(&mut cluster, Some(&Statements::new()));
+            matches!(own.decide(&cluster), Decision::Use(_))
+        };
+        // Until another member agrees, a host cannot tell that it has not lost its disk.
+        assert_eq!(is_used(&[("x", &forged)]), host != "me");
+        assert!(is_used(&[("x", &forged), ("y", &forged), ("a", &honest)]), "{host}");
+    }
+}
