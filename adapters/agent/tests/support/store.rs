@@ -142,7 +142,7 @@ impl Replay {
             }
         }
         for query in waiting {
-            self.wrong.push(format!("{recording} {}: it waits for ever", query.case["id"]));
+            self.wrong.push(format!("{recording} {}: it waits forever", query.case["id"]));
         }
     }
 

@@ -107,11 +107,8 @@ mod tests {
         let (live, mut eager) = (LiveCatalog::new(node.clone()), Catalog::new(1));
         let start = live.snapshot().index();
         tokio::spawn(live.clone().follow_on_demand(NodeThread::default()));
-        let mut state = 1_u64;
-        let mut draw = |count: usize| {
-            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            (state >> 33) as usize % count
-        };
+        let mut random = fastrand::Rng::with_seed(1);
+        let mut draw = |count: usize| random.usize(..count);
         let parts = [
             Watch::Service("web".into()),
             Watch::Nodes,

@@ -37,3 +37,9 @@ pub async fn publish(node: &Handle) -> Result<(), Error> {
 pub fn of<'a>(registry: &'a RegistryView, member: &str) -> Option<&'a str> {
     registry.property(member, VERSION_PROPERTY).filter(|version| version.len() <= BYTES_MAX)
 }
+
+/// The major and minor number of the version that a member has published.
+pub fn release_of(registry: &RegistryView, member: &str) -> Option<(u32, u32)> {
+    let mut numbers = of(registry, member)?.split('.').map(str::parse);
+    Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
+}

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use http::Method;
 use tidings_agent_member::control::Control;
+use tidings_agent_runtime::version;
 use tidings_agent_store::StoreBackend;
 use tidings_agent_store::etcd::EtcdHealth;
 use tidings_agent_store::forward::{read_answer, write_request};
@@ -14,7 +15,6 @@ use tidings_agent_web::params::Params;
 use tidings_agent_web::request::Request;
 use tidings_agent_web::response::Body;
 use tidings_core::RequestError;
-use tidings_core::registry::VERSION_PROPERTY;
 use tidings_replica::Role;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
@@ -217,8 +217,7 @@ pub(crate) fn own_finding(control: &Control) -> Option<Finding> {
 async fn of_host(control: &Control, host: String) -> Option<Finding> {
     let request = write_request(&Request::of_agent(Method::GET, PATH.to_owned()), &Params::default());
     let exchange = control.store().tls().ask(control.node(), &host, request, ACCEPT_TIMEOUT);
-    let version = control.node().property(&host, VERSION_PROPERTY);
-    let knows_request = version.is_some_and(|it| !it.starts_with("0.1.") && !it.starts_with("0.2."));
+    let knows_request = version::release_of(&control.node().registry(), &host) >= Some((0, 3));
     let reason = match timeout(RESPONSE_TIMEOUT, exchange).await {
         Ok(Ok(response)) => {
             let Body::Written(json) = read_answer(&response).ok()?.body else { return None };
