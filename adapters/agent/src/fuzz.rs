@@ -3,6 +3,7 @@
 //!
 //! Not a stable API: only for this project's `fuzz/` and tests.
 
+pub use tidings_agent_acl::fuzz::input as acl_input;
 pub use tidings_agent_api::consul::fuzz::query as http_query;
 use tidings_agent_api::{blued, consul};
 use tidings_agent_config as config;

@@ -10,6 +10,7 @@ use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
 use hyper::body::{Body as _, Incoming};
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper_util::rt::TokioIo;
+use rustls::RootCertStore;
 use thiserror::Error;
 use tokio::time::{Instant, timeout};
 
@@ -34,6 +35,8 @@ struct Inner {
     /// The name that the server's certificate must have, if it is not the host of `addr`.
     server_name: Option<String>,
     verifies: bool,
+    /// Replaces the CAs of `security`.
+    roots: Option<Arc<RootCertStore>>,
     headers: HeaderMap,
     answer_max: usize,
     /// With the moment at which each was used last.
@@ -126,6 +129,7 @@ impl Client {
             security,
             server_name: None,
             verifies: true,
+            roots: None,
             headers,
             answer_max,
             idle,
@@ -157,12 +161,20 @@ impl Client {
         self.derive(|inner| inner.verifies = false)
     }
 
+    /// A client that trusts only these CAs.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_roots(&self, roots: RootCertStore) -> Client {
+        self.derive(|inner| inner.roots = Some(Arc::new(roots)))
+    }
+
     /// A client with changed settings and its own connections.
     fn derive(&self, change: impl FnOnce(&mut Inner)) -> Client {
         let mut inner = Inner {
             addr: self.0.addr.clone(),
             security: self.0.security.clone(),
             server_name: self.0.server_name.clone(),
+            roots: self.0.roots.clone(),
             headers: self.0.headers.clone(),
             idle: Mutex::default(),
             ..*self.0
@@ -318,7 +330,9 @@ impl Client {
                 let trust = security.ca.as_deref().map_or(Trust::System, Trust::File);
                 let trust = if self.0.verifies { trust } else { Trust::Anybody };
                 let identity = security.identity.as_ref().map(|(cert, key)| Identity { cert, key });
-                tls::connect_as(stream, host, trust, identity, b"http/1.1").await.map_err(HttpError::Tls)?
+                tls::connect_with(stream, host, trust, self.0.roots.clone(), identity, b"http/1.1")
+                    .await
+                    .map_err(HttpError::Tls)?
             }
         };
         let (sender, connection) =

@@ -19,17 +19,6 @@ const fn missing(names: &'static [&'static str], advice: &'static str) -> Consul
 
 const CONSUL_COMMANDS: &[ConsulCommand] = &[
     ConsulCommand {
-        names: &["acl"],
-        advice: "In Tidings, you define policies and tokens in configuration files, and apply them with a reload. \
-                 There are no roles or auth methods.",
-        equivalents: &[
-            ("acl bootstrap", "token create -policy=global-management NAME"),
-            ("acl token create", "token create NAME"),
-            ("acl token list", "token list"),
-            ("acl token read -self", "token self"),
-        ],
-    },
-    ConsulCommand {
         names: &["catalog"],
         advice: "Use these commands instead:",
         equivalents: &[
@@ -106,9 +95,8 @@ const CONSUL_COMMANDS: &[ConsulCommand] = &[
     missing(&["connect", "intention"], "Tidings has no equivalent, because it has no service mesh."),
     missing(&["license"], "Tidings has no equivalent, because it needs no license key."),
     missing(
-        &["login", "logout"],
-        "Tidings has no equivalent, because it has no auth methods. Define a token in the agents' configuration, \
-         and pass its secret with -token-file.",
+        &["acl templated-policy", "acl translate-rules"],
+        "Tidings has neither templated policies nor legacy tokens.",
     ),
     missing(
         &["namespace", "partition"],

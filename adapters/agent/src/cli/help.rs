@@ -21,7 +21,7 @@ const GROUPS: &[(&str, &str)] = &[
     ("Keys, locks and elections", "kv lock elect session store backup restore"),
     ("Events and queries", "event query handlers"),
     ("Troubleshooting", "doctor top monitor info reachability rtt"),
-    ("Configuration and security", "reload keygen keys tls token"),
+    ("Configuration and security", "reload keygen keys tls token acl login logout"),
     ("Migration from Consul", "migrate"),
     ("Blued-compatible apps", "apps routers sync"),
 ];
@@ -117,11 +117,13 @@ pub(super) fn grouped() -> Vec<(&'static str, Vec<&'static Command>)> {
 
 /// The usage of the program.
 fn usage() -> String {
-    let width = COMMANDS.iter().map(|command| command.name.len()).max().unwrap_or(0);
+    let width = COMMANDS.iter().map(|command| summary(command).0.len()).max().unwrap_or(0);
     let mut text =
         String::from("Usage: tidings [--version] [--help] <command> [<args>]\n\nAvailable commands are:\n");
     for (heading, commands) in grouped() {
-        let _ = write!(text, "\n  {heading}\n{}", rows(&commands, width));
+        let mut summaries = Vec::from_iter(commands.into_iter().map(summary));
+        summaries.dedup();
+        let _ = write!(text, "\n  {heading}\n{}", rows(summaries, width));
     }
     text + "\nRun `tidings help COMMAND` for details on a command and its flags.\n"
 }
@@ -133,15 +135,20 @@ fn family_usage(family: &str) -> String {
     let width = commands.iter().map(|command| command.name.len()).max().unwrap_or(0);
     format!(
         "Usage: tidings {family}<command> [<args>]\n\nAvailable commands are:\n{}",
-        rows(&commands, width)
+        rows(commands.iter().map(|it| (it.name, it.synopsis)).collect(), width)
     )
 }
 
-fn rows(commands: &[&Command], width: usize) -> String {
-    commands
-        .iter()
-        .map(|Command { name, synopsis, .. }| format!("    {name:<width$}    {synopsis}\n"))
-        .collect()
+/// A command's row in the list of all commands, where the many `acl` commands share one.
+fn summary(command: &Command) -> (&'static str, &'static str) {
+    match first_word(command) {
+        "acl" => ("acl", "Manages tokens, policies, roles and auth methods"),
+        _ => (command.name, command.synopsis),
+    }
+}
+
+fn rows(commands: Vec<(&str, &str)>, width: usize) -> String {
+    commands.iter().map(|(name, synopsis)| format!("    {name:<width$}    {synopsis}\n")).collect()
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 //! Output goes to the given writers, so that everything but signals can be tested in-process.
 
 mod catalog;
+mod commands;
 mod complete;
 mod consul_commands;
 mod doctor;
@@ -37,15 +38,9 @@ use tidings_agent_runtime::util::flag_syntax::is_named_consul;
 use tidings_agent_runtime::util::flag_syntax::with_plain_dash;
 use tidings_client::protocol::error_text;
 
-use self::catalog::{
-    blued, check, datacenters, deregister, health, maint, nodes, register, service, services, sync, watch,
-};
+use self::commands::COMMANDS;
 use self::help::Stream;
-use self::locks::{elect, guard, lock};
-use self::serf::{
-    event, force_leave, info, join, keygen, keys, leave, members, monitor, query, reachability, rtt, tags,
-};
-use self::store::{backup, recover, session, status};
+use self::locks::guard;
 
 /// A command as the dispatcher sees it.
 struct Command {
@@ -62,183 +57,6 @@ struct Command {
     /// Runs the command with the arguments after its name, and returns the exit status.
     run: fn(&[OsString], &mut Terminal<'_>) -> u8,
 }
-
-/// A client command: `module` has its `Flags` and its `run`, or both are named.
-macro_rules! client {
-    ($flag_style:ident, $module:ident, $name:literal, $synopsis:literal) => {
-        client!($flag_style, $module::Flags, $module::run, $name, $synopsis)
-    };
-    ($flag_style:ident, $flags:path, $run:path, $name:literal, $synopsis:literal) => {
-        client!(|_| FlagStyle::$flag_style, $flags, $run, $name, $synopsis)
-    };
-    ($flag_style:expr, $flags:path, $run:path, $name:literal, $synopsis:literal) => {
-        Command {
-            name: $name,
-            synopsis: $synopsis,
-            usage: flags::usage::<$flags>,
-            flag_style: $flag_style,
-            #[cfg(test)]
-            flags: flag_help::shown::<$flags>,
-            run: |words, terminal| run_client(($flag_style)(words), words, terminal, $run),
-        }
-    };
-}
-
-/// All commands, sorted by name. `help.rs` has the groups in which they are listed.
-const COMMANDS: &[Command] = &[
-    Command {
-        name: "agent",
-        synopsis: "Runs a Tidings agent",
-        usage: tidings_agent_config::Flags::usage,
-        flag_style: |_| FlagStyle::Serf,
-        #[cfg(test)]
-        flags: flag_help::of_agent,
-        run: |words, _| tidings_agent_daemon::start::run(words),
-    },
-    client!(Own, blued::AppsFlags, blued::apps, "apps", "Lists the apps registered with the agent"),
-    client!(Own, backup::BackupFlags, backup::backup, "backup", "Saves a backup of the KV store to a file"),
-    client!(Own, datacenters, "datacenters", "Lists datacenters with their status and gateways"),
-    client!(Own, deregister, "deregister", "Removes service instances from the agent"),
-    client!(Own, doctor, "doctor", "Diagnoses cluster problems and their causes"),
-    client!(NameThenVerbatim, elect, "elect", "Runs a command only on the host that is elected leader"),
-    client!(Serf, event, "event", "Send a custom event through the cluster"),
-    client!(Own, check::FailFlags, check::fail, "fail", "Marks TTL checks as critical"),
-    client!(Serf, force_leave, "force-leave", "Forces a member into the \"left\" state"),
-    client!(Own, handlers::ListFlags, handlers::list, "handlers", "Lists event handlers"),
-    client!(Verbatim, handlers::AddFlags, handlers::add, "handlers add", "Adds an event handler"),
-    client!(Verbatim, handlers::RemoveFlags, handlers::remove, "handlers remove", "Removes event handlers"),
-    client!(Own, health, "health", "Lists health checks and their status"),
-    client!(Serf, info, "info", "Provides debugging information for operators"),
-    client!(Serf, join, "join", "Joins the agent to a cluster"),
-    Command {
-        name: "keygen",
-        synopsis: "Generates a new encryption key",
-        usage: keygen::usage,
-        flag_style: |_| FlagStyle::Serf,
-        #[cfg(test)]
-        flags: Vec::new,
-        run: keygen::run,
-    },
-    client!(Serf, keys, "keys", "Manages the cluster's gossip encryption keys"),
-    client!(Own, kv::delete::Flags, kv::delete::run, "kv delete", "Deletes keys from the KV store"),
-    client!(Own, kv::export::Flags, kv::export::run, "kv export", "Exports keys and values as JSON"),
-    client!(Own, kv::get::Flags, kv::get::run, "kv get", "Reads values from the KV store"),
-    client!(Own, kv::import::Flags, kv::import::run, "kv import", "Imports keys and values from a file"),
-    client!(Own, kv::list::Flags, kv::list::run, "kv list", "Lists keys in the KV store"),
-    client!(NameThenVerbatim, kv::put::Flags, kv::put::run, "kv put", "Writes a value to the KV store"),
-    client!(Serf, leave, "leave", "Gracefully leaves the cluster and shuts the agent down"),
-    client!(NameThenVerbatim, lock, "lock", "Runs a command under a distributed lock"),
-    client!(Own, maint, "maint", "Controls maintenance mode for a node or service"),
-    client!(Serf, members, "members", "Lists the members of a cluster"),
-    client!(
-        Own,
-        migrate::acls::Flags,
-        migrate::acls::run,
-        "migrate acls",
-        "Converts Consul's ACLs to a configuration file"
-    ),
-    client!(
-        Own,
-        migrate::catalog::Flags,
-        migrate::catalog::run,
-        "migrate catalog",
-        "Imports prepared queries and external nodes"
-    ),
-    Command {
-        name: "migrate config",
-        synopsis: "Prints the translation of Consul's configuration",
-        usage: translation::usage,
-        flag_style: |_| FlagStyle::Own,
-        #[cfg(test)]
-        flags: Vec::new,
-        run: translation::print,
-    },
-    client!(Own, migrate::keys::Flags, migrate::keys::run, "migrate keys", "Imports a KV prefix from Consul"),
-    client!(
-        Own,
-        migrate::mirror::Flags,
-        migrate::mirror::run,
-        "migrate mirror",
-        "Mirrors services between Consul and Tidings"
-    ),
-    client!(
-        Own,
-        migrate::services::Flags,
-        migrate::services::run,
-        "migrate services",
-        "Imports services that were registered with Consul"
-    ),
-    client!(
-        Own,
-        migrate::verify::Flags,
-        migrate::verify::run,
-        "migrate verify",
-        "Compares Consul with Tidings"
-    ),
-    client!(Serf, monitor, "monitor", "Stream logs and events from an agent"),
-    client!(Own, nodes, "nodes", "Lists the nodes in the catalog"),
-    client!(Own, check::PassFlags, check::pass, "pass", "Marks TTL checks as passing"),
-    client!(Serf, query, "query", "Send a query to the cluster"),
-    client!(Serf, reachability, "reachability", "Test network reachability"),
-    client!(
-        register::flag_style,
-        register::Flags,
-        register::run,
-        "register",
-        "Registers service instances with the agent"
-    ),
-    client!(Own, reload, "reload", "Reloads the agent's configuration"),
-    client!(Own, backup::RestoreFlags, backup::restore, "restore", "Restores the KV store from a backup"),
-    client!(Own, blued::RoutersFlags, blued::routers, "routers", "Lists the addresses of services"),
-    client!(Serf, rtt, "rtt", "Estimates network round trip time between nodes"),
-    client!(Own, service, "service", "Shows the instances of a service"),
-    client!(Own, services, "services", "Lists the services in the cluster"),
-    client!(
-        Own,
-        session::CreateFlags,
-        session::create,
-        "session create",
-        "Creates a session, which can hold locks"
-    ),
-    client!(Own, session::DestroyFlags, session::destroy, "session destroy", "Destroys sessions"),
-    client!(Own, session::InfoFlags, session::info, "session info", "Shows the details of a session"),
-    client!(Own, session::ListFlags, session::list, "session list", "Lists active sessions"),
-    client!(Own, session::RenewFlags, session::renew, "session renew", "Renews sessions"),
-    client!(Own, recover, "store recover", "Turns a surviving replica into a single store"),
-    client!(Own, status, "store status", "Shows the state of the store and its replicas"),
-    client!(Own, sync, "sync", "Copies service addresses from another agent"),
-    client!(Serf, tags, "tags", "Modify tags of a running agent"),
-    client!(Own, tls::CaFlags, tls::create_ca, "tls ca create", "Creates a certificate authority"),
-    client!(Own, tls::CertFlags, tls::create_cert, "tls cert create", "Creates a certificate for an agent"),
-    client!(
-        Own,
-        token::CreateFlags,
-        token::create,
-        "token create",
-        "Generates an ACL token to add to the configuration"
-    ),
-    client!(Own, token::ListFlags, token::list, "token list", "Lists the agent's ACL tokens"),
-    client!(
-        Own,
-        token::MayFlags,
-        token::may,
-        "token may",
-        "Checks whether the current token has a permission"
-    ),
-    client!(Own, token::SelfFlags, token::itself, "token self", "Shows the current token and its rules"),
-    client!(Own, top, "top", "Shows a live view of members, health and traffic"),
-    Command {
-        name: "version",
-        synopsis: "Prints the version of Tidings",
-        usage: version::usage,
-        flag_style: |_| FlagStyle::Serf,
-        #[cfg(test)]
-        flags: Vec::new,
-        run: version::run,
-    },
-    client!(Own, check::WarnFlags, check::warn, "warn", "Sets the status of TTL checks to warning"),
-    client!(watch::flag_style, watch::Flags, watch::run, "watch", "Watches a service or keys for changes"),
-];
 
 /// Exit status when the agent has nothing of the given name.
 const NOTHING_FOUND: u8 = 2;

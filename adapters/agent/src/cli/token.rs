@@ -226,10 +226,13 @@ impl Question {
             Question::Token => (Method::GET, "/v1/acl/token/self", ""),
             Question::Permission(body) => (Method::POST, "/v1/internal/acl/authorize", body.as_str()),
         };
-        let reply = client.request(method.clone(), path, body.to_owned(), REQUEST_TIMEOUT).await?;
+        let reply = client
+            .request(method.clone(), &format!("{path}?rules"), body.to_owned(), REQUEST_TIMEOUT)
+            .await?;
         let Some(local) = self.decision(&reply).filter(|_| compares) else { return Ok(reply) };
-        let other =
-            client.request(method, &format!("{path}?store-host"), body.to_owned(), REQUEST_TIMEOUT).await?;
+        let other = client
+            .request(method, &format!("{path}?rules&store-host"), body.to_owned(), REQUEST_TIMEOUT)
+            .await?;
         // Without the header, no other agent decides, or this one is too old to ask it.
         let Some(host) = &other.store_host else { return Ok(reply) };
         match self.decision(&other) {

@@ -75,6 +75,8 @@ fn every_command_explains_its_flags_with_their_defaults() {
             "nodes",
             "pass",
             "register",
+            "login",
+            "logout",
             "restore",
             "service",
             "services",
@@ -82,7 +84,7 @@ fn every_command_explains_its_flags_with_their_defaults() {
             "watch",
         ];
         let (flag, defaults): (_, &[&str]) = match command {
-            "keygen" | "migrate config" | "version" => continue,
+            "acl" | "keygen" | "migrate config" | "version" => continue,
             "migrate acls" => ("--consul-addr <ADDR>", &["127.0.0.1:8500"]),
             // It calls no agent.
             "token create" => ("--stdin", &["[default: false]"]),

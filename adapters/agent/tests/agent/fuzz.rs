@@ -59,3 +59,8 @@ fn files_and_messages_of_replicas_are_accepted_or_rejected() {
     replay("replica_files", tidings_replica::fuzz_files);
     replay("replica_message", tidings_replica::fuzz_message);
 }
+
+#[test]
+fn no_acl_input_passes_for_a_signed_jwt() {
+    replay("acl_input", fuzz::acl_input);
+}

@@ -3,6 +3,7 @@
 //! This is a separate program, because its hooks apply to the whole process. To try more seeds, run
 //! `TIDINGS_SIM_SEEDS=0..100 cargo test -p tidings --test simulation survive_random_faults`.
 
+mod acls;
 mod harness;
 mod random;
 mod replicas;

@@ -91,7 +91,19 @@ pub async fn connect_as(
     identity: Option<Identity<'_>>,
     protocol: &[u8],
 ) -> Result<Connection, String> {
-    let mut config = config(trust, identity)?;
+    connect_with(stream, host, trust, None, identity, protocol).await
+}
+
+/// `given` replaces the CAs of `trust`.
+pub(crate) async fn connect_with(
+    stream: TcpStream,
+    host: &str,
+    trust: Trust<'_>,
+    given: Option<Arc<RootCertStore>>,
+    identity: Option<Identity<'_>>,
+    protocol: &[u8],
+) -> Result<Connection, String> {
+    let mut config = config(trust, given, identity)?;
     config.alpn_protocols = if protocol.is_empty() { Vec::new() } else { vec![protocol.to_vec()] };
     let host = if let Trust::Named(name) = trust { name } else { host };
     let host = host.trim_start_matches('[').trim_end_matches(']').trim_end_matches('.');
@@ -143,14 +155,19 @@ fn distrust(error: &CertificateError) -> Option<&'static str> {
     }
 }
 
-fn config(trust: Trust<'_>, identity: Option<Identity<'_>>) -> Result<ClientConfig, String> {
+fn config(
+    trust: Trust<'_>,
+    given: Option<Arc<RootCertStore>>,
+    identity: Option<Identity<'_>>,
+) -> Result<ClientConfig, String> {
     let provider = provider();
     let builder = ClientConfig::builder_with_provider(provider.clone()).with_safe_default_protocol_versions();
     let builder = builder.map_err(|error| error.to_string())?;
-    let verifier: Arc<dyn ServerCertVerifier> = match trust {
-        Trust::Anybody => Arc::new(NoVerifier),
-        Trust::File(path) => Arc::new(Verifier::new(Arc::new(roots(path)?), provider)?),
-        Trust::System | Trust::Named(_) => Arc::new(Verifier::new(system_roots()?, provider)?),
+    let verifier: Arc<dyn ServerCertVerifier> = match (trust, given) {
+        (_, Some(roots)) => Arc::new(Verifier::new(roots, provider)?),
+        (Trust::Anybody, _) => Arc::new(NoVerifier),
+        (Trust::File(path), _) => Arc::new(Verifier::new(Arc::new(roots(path)?), provider)?),
+        (Trust::System | Trust::Named(_), _) => Arc::new(Verifier::new(system_roots()?, provider)?),
     };
     let builder = builder.dangerous().with_custom_certificate_verifier(verifier);
     let Some(Identity { cert, key }) = identity else { return Ok(builder.with_no_client_auth()) };

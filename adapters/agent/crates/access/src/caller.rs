@@ -7,10 +7,13 @@ use std::fmt;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use thiserror::Error;
+use tidings_agent_runtime::env;
 use tidings_agent_runtime::util::quote::EscapedText;
 
+use super::cache::{CachedToken, Missing};
 use super::gate::{Gate, Verdict};
 use super::rights::Rights;
 use super::rules::{Level, Resource};
@@ -46,6 +49,9 @@ pub enum Denied {
     Guessing,
     #[error("Permission denied: {0}")]
     Lacks(String),
+    /// Clients must not take this for a revocation.
+    #[error("cannot check the ACL token: {0}")]
+    Unavailable(String),
 }
 
 impl From<Denied> for String {
@@ -65,6 +71,9 @@ pub struct Caller {
 
 struct Authorization {
     token: Arc<Token>,
+    cached: Option<Arc<CachedToken>>,
+    /// Why the token could not be loaded from the store.
+    unavailable: Option<String>,
     generation: u64,
     enforce: bool,
     /// Why the secret does not count, for the log.
@@ -86,15 +95,27 @@ impl Caller {
     pub(super) fn new(gate: Gate, credentials: Credentials, current: Option<(Arc<Tokens>, u64)>) -> Caller {
         let authorization = current.map(|(tokens, generation)| {
             let has_secret = matches!(credentials.identity, Identity::Proof(_));
-            let (token, invalid) = match tokens.find(credentials.identity) {
+            let in_files = tokens.find(credentials.identity);
+            let (cached, unavailable) =
+                match in_files.err().filter(|_| tokens.options().has_api).map(|hash| gate.cached(hash)) {
+                    Some(Ok(cached)) => (Some(cached), None),
+                    Some(Err(Missing::Unavailable(why))) => (None, Some(why)),
+                    Some(Err(Missing::Unknown)) | None => (None, None),
+                };
+            let (token, invalid) = match in_files.ok().or(cached.as_ref().map(|it| &it.token)) {
                 Some(token) if !token.has_expired() => (token, None),
                 Some(token) => {
                     (&tokens.nobody, has_secret.then(|| format!("expired token {}", token.spec.name)))
+                }
+                None if unavailable.is_some() => {
+                    (&tokens.nobody, Some("a token that cannot be checked".to_owned()))
                 }
                 None => (&tokens.nobody, Some("an unknown token".to_owned())),
             };
             Arc::new(Authorization {
                 token: Arc::clone(token),
+                cached,
+                unavailable,
                 generation,
                 enforce: tokens.enforce,
                 invalid,
@@ -118,6 +139,70 @@ impl Caller {
         let generation = self.authorization.as_ref().map_or(0, |it| it.generation);
         self.gate.as_ref().is_some_and(|gate| gate.generation() != generation)
             || self.authorization.as_ref().is_some_and(|it| it.token.has_expired())
+            || self.cached().is_some_and(CachedToken::is_replaced)
+    }
+
+    /// Waits until a valid token from the store changes, expires or is revoked.
+    pub async fn changed(&self) {
+        let Some(cached) = self.cached() else { return std::future::pending().await };
+        while !cached.token.has_expired() && !cached.is_replaced() {
+            let left = cached.token.spec.expires.map(|end| (end - env::now()).to_std().unwrap_or_default());
+            // Timers do not follow the wall clock, which may be set forward.
+            let time = left.map_or(Duration::MAX, |left| left.min(Duration::from_secs(60)));
+            let _ = tokio::time::timeout(time, cached.replaced()).await;
+        }
+    }
+
+    /// Waits until a stream has lost its permission. Unlike [`keeps`](Self::keeps), this also ends a silent stream.
+    pub async fn loses(&mut self, right: impl Fn(&Caller) -> Result<(), Denied>) {
+        while self.keeps(&right) {
+            self.changed().await;
+        }
+    }
+
+    fn cached(&self) -> Option<&CachedToken> {
+        self.authorization.as_ref().filter(|it| it.invalid.is_none())?.cached.as_deref()
+    }
+
+    /// The accessor ID of a valid token from the store.
+    pub fn accessor_id(&self) -> Option<&str> {
+        self.cached().map(|it| &*it.id).filter(|id| !id.is_empty())
+    }
+
+    /// Why the token could not be loaded, even in audit mode.
+    pub fn unavailable(&self) -> Option<Denied> {
+        self.authorization.as_ref()?.unavailable.clone().map(Denied::Unavailable)
+    }
+
+    /// Whether another member could have made up the token by posing as the store.
+    pub fn is_unverified(&self) -> bool {
+        self.cached().is_some_and(|it| !it.is_verified)
+    }
+
+    /// Authorizes a script check or a handler.
+    ///
+    /// # Errors
+    /// The token is unverified. Audit mode makes no exception, because there a token replaces `http_token`.
+    pub fn require_verified(&self) -> Result<(), Denied> {
+        let is_exempt = !self.is_enforced() && !self.is_authenticated();
+        if !self.is_unverified() || is_exempt {
+            return Ok(());
+        }
+        Err(self.deny(format_args!(
+            "permission to register scripts and handlers, which needs a token from a configuration file or store_tls = \"require\""
+        )))
+    }
+
+    /// Authorizes access to the ACLs in the store. Audit mode makes no exception, because a stolen token would outlast it.
+    ///
+    /// # Errors
+    /// The token is not valid, or lacks the permission.
+    pub fn require_acl(&self, level: Level) -> Result<(), Denied> {
+        match self.token() {
+            None => Err(self.unavailable().unwrap_or(Denied::Unknown)),
+            Some(_) if self.may(level, Resource::Acl, "") => Ok(()),
+            Some(_) => Err(self.deny(format_args!("acl:{}", level.as_str()))),
+        }
     }
 
     /// The client's token; `None`: there are no rules, or its secret is not valid.
@@ -170,6 +255,7 @@ impl Caller {
     /// The secret is not valid, or the right is lacking.
     pub fn check(&self, need: Need, name: &str) -> Result<(), Denied> {
         if need != Need::Nothing && self.is_rejected() {
+            self.unavailable().map_or(Ok(()), Err)?;
             let is_guessing = self.gate.as_ref().is_some_and(|gate| gate.is_guessing(self.credentials.from));
             return Err(if is_guessing { Denied::Guessing } else { Denied::Unknown });
         }
@@ -262,16 +348,16 @@ impl Caller {
     /// # Errors
     /// The refusal.
     pub fn refuse(&self, lacking: fmt::Arguments<'_>) -> Result<(), Denied> {
+        let denied = self.deny(lacking);
+        if self.is_enforced() { Err(denied) } else { Ok(()) }
+    }
+
+    fn deny(&self, lacking: fmt::Arguments<'_>) -> Denied {
         if let Some(authorization) = &self.authorization {
             authorization.lacking.get_or_init(|| lacking.to_string());
         }
-        if self.is_enforced() {
-            let agent =
-                self.gate.as_ref().map(|gate| format!(" at agent {:?}", gate.node())).unwrap_or_default();
-            Err(Denied::Lacks(format!("{} lacks {lacking}{agent}", self.subject())))
-        } else {
-            Ok(())
-        }
+        let agent = self.gate.as_ref().map(|gate| format!(" at agent {:?}", gate.node())).unwrap_or_default();
+        Denied::Lacks(format!("{} lacks {lacking}{agent}", self.subject()))
     }
 
     /// Whether a right was refused during this request.

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use serde_json::json;
 use tidings_core::Status;
-use tidings_core::registry::{ACCESS_PROPERTY, RegistryView};
+use tidings_core::registry::{ACCESS_PROPERTY, RegistryView, VERSION_PROPERTY};
 use tidings_tokio::{Error, Handle};
 
 use super::gate::{Gate, Mode};
@@ -21,6 +21,8 @@ use super::tokens::{HTTP_TOKEN, Tokens};
 
 /// Change this whenever the hash is computed differently. Agents ignore announcements with another prefix.
 const FORMAT: &str = "v1:";
+/// Ends the announcement of an agent with `api = true`.
+const API: &str = ":api";
 const MODES: [(Mode, &str); 3] = [(Mode::Off, "off"), (Mode::Trial, "audit"), (Mode::Enforced, "enforced")];
 
 /// Members that have the same tokens, rules and mode.
@@ -42,6 +44,12 @@ pub async fn announce_rules(node: &Handle, gate: &Gate) -> Result<(), Error> {
 /// Whether a member announces its ACLs. Serf agents, releases up to 0.2.0 and agents without a catalog do not.
 pub fn announces_rules(registry: &RegistryView, member: &str) -> bool {
     registry.property(member, ACCESS_PROPERTY).is_some()
+}
+
+/// Whether a member has the ACL API turned on. `None` until its records have arrived.
+pub fn announces_api(registry: &RegistryView, member: &str) -> Option<bool> {
+    let announced = registry.property(member, ACCESS_PROPERTY).map(|it| it.ends_with(API));
+    announced.or(registry.property(member, VERSION_PROPERTY).map(|_| false))
 }
 
 pub fn announced_mode(registry: &RegistryView, member: &str) -> Option<Mode> {
@@ -78,7 +86,16 @@ fn mode_of(announcement: &str) -> Option<Mode> {
 fn announcement(tokens: Option<&Tokens>) -> String {
     let mode = Mode::of(tokens);
     let word = MODES.iter().find(|(known, _)| *known == mode).map_or("", |(_, word)| word);
-    format!("{FORMAT}{word}:{}", tokens.map(hash).unwrap_or_default())
+    let options = tokens.map(Tokens::options).unwrap_or_default();
+    // With the API, only the servers need to deny by default.
+    let suffix = if options.has_api {
+        API
+    } else if options.allows_by_default {
+        ":allow"
+    } else {
+        ""
+    };
+    format!("{FORMAT}{word}:{}{suffix}", tokens.map(hash).unwrap_or_default())
 }
 
 /// Hashes each token's name, secret hashes, expiry and effective rules. Returns 128 bits in hexadecimal.

@@ -9,11 +9,15 @@ use std::time::Duration;
 
 use tidings_agent_runtime::log::{Level, Log, RateLimitedLog};
 use tidings_agent_runtime::util::mutex::lock;
+use tidings_agent_runtime::util::quote::EscapedText;
 use tokio::time::Instant;
 
+use super::cache::{CachedToken, Missing, TokenCache};
 use super::caller::Caller;
-use super::secret::{Credentials, Identity, Proof};
-use super::tokens::Tokens;
+use super::rights::Rights;
+use super::rules::{self, Resource, Rule};
+use super::secret::{Credentials, Hash, Identity, Proof};
+use super::tokens::{Options, TokenSpec, Tokens};
 
 /// Unknown secrets from one address in [`GUESS_WINDOW`].
 const GUESSES_MAX: u32 = 10;
@@ -50,6 +54,15 @@ pub(super) enum Verdict {
     WouldRefuse,
 }
 
+/// The secrets that an agent is configured with.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct AgentTokens {
+    pub default: Option<Proof>,
+    pub dns: Option<Proof>,
+    /// Controls this agent without the store.
+    pub recovery: Option<Proof>,
+}
+
 /// An agent's access control. Clones share it.
 #[derive(Clone)]
 pub struct Gate(Arc<Inner>);
@@ -60,7 +73,11 @@ struct Inner {
     current: Mutex<Option<(Arc<Tokens>, u64)>>,
     /// The names in `http_hosts`.
     hosts: Mutex<Vec<String>>,
-    default_token: Mutex<Option<Proof>>,
+    agent_tokens: Mutex<AgentTokens>,
+    recovery_token: Mutex<Option<Arc<CachedToken>>>,
+    cache: TokenCache,
+    /// A copy of [`Options::has_api`] that needs no lock.
+    has_api: AtomicBool,
     is_gossip_encrypted: AtomicBool,
     log: Log,
     refusals: RateLimitedLog,
@@ -76,7 +93,10 @@ impl Gate {
             node: node.to_owned(),
             current: Mutex::default(),
             hosts: Mutex::default(),
-            default_token: Mutex::default(),
+            agent_tokens: Mutex::default(),
+            recovery_token: Mutex::default(),
+            cache: TokenCache::default(),
+            has_api: AtomicBool::new(false),
             is_gossip_encrypted: AtomicBool::new(false),
             refusals: RateLimitedLog::new(log.clone(), "access", "refusals"),
             log,
@@ -89,7 +109,49 @@ impl Gate {
     pub fn install(&self, tokens: Arc<Tokens>) {
         let mut current = lock(&self.0.current);
         let generation = current.as_ref().map_or(0, |(_, generation)| *generation) + 1;
+        self.0.has_api.store(tokens.options().has_api, Ordering::Relaxed);
         *current = Some((tokens, generation));
+        self.0.cache.wake();
+    }
+
+    pub fn has_api(&self) -> bool {
+        self.0.has_api.load(Ordering::Relaxed)
+    }
+
+    pub fn options(&self) -> Options {
+        self.tokens().map(|tokens| tokens.options()).unwrap_or_default()
+    }
+
+    pub fn cache(&self) -> &TokenCache {
+        &self.0.cache
+    }
+
+    /// The hash under which the store has a client's token. `None` if the store does not decide.
+    pub fn hash_in_store(&self, identity: Identity) -> Option<Hash> {
+        self.has_api().then(|| lock(&self.0.current).as_ref()?.0.find(identity).err())?
+    }
+
+    /// Fetches a client's token from the store, unless it is known. Call this before [`identify`](Self::identify).
+    pub async fn load(&self, identity: Identity) {
+        if let Some(hash) = self.hash_in_store(identity)
+            && self.0.cache.needs_fetch(hash)
+            && self.recovery_token(hash).is_none()
+        {
+            Box::pin(self.0.cache.fetch(hash)).await;
+        }
+    }
+
+    pub async fn authenticate(&self, credentials: Credentials) -> Caller {
+        self.load(credentials.identity).await;
+        self.identify(credentials)
+    }
+
+    pub(super) fn cached(&self, hash: Hash) -> Result<Arc<CachedToken>, Missing> {
+        self.0.cache.get(hash).or_else(|why| self.recovery_token(hash).ok_or(why))
+    }
+
+    fn recovery_token(&self, hash: Hash) -> Option<Arc<CachedToken>> {
+        lock(&self.0.recovery_token).clone().filter(|it| it.token.spec.hashes == [hash])
     }
 
     pub fn tokens(&self) -> Option<Arc<Tokens>> {
@@ -121,18 +183,40 @@ impl Gate {
 
     /// Whether a client has shown the secret of a token in force.
     pub fn is_valid(&self, identity: Identity) -> bool {
-        let is_valid = |tokens: Arc<Tokens>| tokens.find(identity).is_some_and(|token| !token.has_expired());
-        matches!(identity, Identity::Proof(_)) && self.tokens().is_some_and(is_valid)
+        matches!(identity, Identity::Proof(_))
+            && self.identify(Credentials { identity, from: None }).token().is_some()
     }
 
-    pub fn set_default_token(&self, proof: Option<Proof>) {
-        *lock(&self.0.default_token) = proof;
+    pub fn agent_tokens(&self) -> AgentTokens {
+        *lock(&self.0.agent_tokens)
+    }
+
+    pub fn set_agent_tokens(&self, tokens: AgentTokens) {
+        *lock(&self.0.agent_tokens) = tokens;
+        let recovery = tokens.recovery.map(|proof| {
+            let rights = Rights::new([
+                Rule::exact(Resource::Agent, self.node(), rules::Level::Write),
+                Rule::prefix(Resource::Node, "", rules::Level::Read),
+            ]);
+            let spec = TokenSpec {
+                name: "agent_recovery_token".to_owned(),
+                hashes: vec![proof.hash()],
+                ..TokenSpec::default()
+            };
+            // It is not verified, because an unverified token may have set it.
+            Arc::new(CachedToken::new(String::new(), spec, (Arc::new(rights), 0), Vec::new(), false))
+        });
+        std::mem::replace(&mut *lock(&self.0.recovery_token), recovery).inspect(|old| old.mark_replaced());
+        self.0.cache.wake();
     }
 
     /// Gives `default_token` to a client of this agent that has no token. Never use it for a forwarded request: the anonymous
     /// clients of other hosts would get this host's permissions.
     pub fn or_default_token(&self, credentials: Credentials) -> Credentials {
-        let Some(proof) = *lock(&self.0.default_token) else { return credentials };
+        let AgentTokens { default, dns, .. } = self.agent_tokens();
+        let Some(proof) = dns.filter(|_| credentials.identity == Identity::Dns).or(default) else {
+            return credentials;
+        };
         match self.tokens() {
             Some(tokens) if tokens.is_anonymous(credentials.identity) => {
                 Credentials { identity: Identity::Proof(proof), ..credentials }
@@ -188,6 +272,16 @@ impl Gate {
             Verdict::WouldRefuse if is_change => self.0.log.warn("access", line),
             _ => self.0.refusals.write(Level::Warn, line),
         }
+    }
+
+    /// Counts and logs a failed request that needs no token, such as a login.
+    pub fn record_failure(&self, path: &str, credentials: Credentials, why: &str) {
+        let from = credentials.from.map(|from| format!(" from {}", from.to_canonical())).unwrap_or_default();
+        self.record(
+            Verdict::Refused,
+            true,
+            format_args!("{path}{from}: {:.256}", EscapedText(why).to_string()),
+        );
     }
 
     /// The counters by name; none without rules.

@@ -11,6 +11,7 @@
 //! | `rights` | the decisions of a set of rules; pure |
 //! | `secret` | secrets, their proofs and hashes; what a client has shown |
 //! | `tokens` | the policies and tokens of a configuration |
+//! | `cache` | the tokens that were loaded from the store |
 //! | `gate` | the tokens in force; counters, the log, and the limit on unknown secrets |
 //! | `caller` | the questions that handlers put about one request |
 //! | `digest` | the hash by which agents compare their ACLs |
@@ -19,6 +20,7 @@
 #![forbid(unsafe_code)]
 #![allow(rustdoc::private_intra_doc_links)]
 
+pub mod cache;
 mod caller;
 mod digest;
 mod gate;
@@ -29,13 +31,15 @@ mod secret;
 mod tokens;
 
 pub use self::caller::{Caller, Denied, Need};
-pub use self::digest::{RuleGroup, announce_rules, announced_mode, announces_rules, hosts_by_rules};
-pub use self::gate::{Gate, Mode};
+pub use self::digest::{
+    RuleGroup, announce_rules, announced_mode, announces_api, announces_rules, hosts_by_rules,
+};
+pub use self::gate::{AgentTokens, Gate, Mode};
 pub use self::lint::deny_mistake;
 pub use self::rights::Rights;
 pub use self::rules::{Level, Resource, Rule};
 pub use self::secret::{Credentials, Hash, Identity, Proof, ProofCache, SECRET_MAX, sha256};
 pub use self::tokens::{
-    ANONYMOUS, GLOBAL_MANAGEMENT, HTTP_TOKEN, LIFETIME_MAX, Token, TokenSpec, Tokens, WITHOUT_SECRET,
-    check_name, identity_rules,
+    ANONYMOUS, GLOBAL_MANAGEMENT, HTTP_TOKEN, LIFETIME_MAX, Options, POLICY_RULES_MAX, TOKEN_POLICIES_MAX,
+    Token, TokenSpec, Tokens, WITHOUT_SECRET, check_name, identity_rules, management_rules,
 };

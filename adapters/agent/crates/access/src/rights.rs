@@ -1,27 +1,47 @@
 //! What a set of rules allows (`adapters/agent/docs/access.md#rules`).
 
 use std::borrow::Cow;
+use std::sync::{Arc, OnceLock};
 
 use super::rules::{Level, Resource, Rule};
 
-/// Rules, arranged so that an authorization is two binary searches.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub struct Rights([Table; Resource::ALL.len()]);
+/// Rules, arranged so that an authorization is two binary searches in each policy that covers the resource.
+#[derive(Debug, Default)]
+pub struct Rights([Tables; Resource::ALL.len()]);
 
-/// The rules of one resource. Both lists are sorted, and have each name once.
-#[derive(Debug, Default, PartialEq, Eq)]
+/// The rules of one resource. Tokens share the tables of their policies.
+#[derive(Debug, Default)]
+struct Tables {
+    tables: Vec<Arc<Table>>,
+    summary: OnceLock<Summary>,
+}
+
+/// For reading and for writing: whether all names are allowed, and whether any is.
+#[derive(Debug)]
+struct Summary {
+    all: [bool; 2],
+    any: [bool; 2],
+}
+
+/// One policy's rules for one resource. Both lists are sorted, and have each name once.
+#[derive(Debug, Default)]
 struct Table {
     exact: Vec<Rule>,
     prefixes: Vec<Rule>,
     /// For each prefix, the index of the longest other one that it begins with.
     parents: Vec<Option<usize>>,
-    /// For reading and for writing: whether all names are allowed, and whether any is.
-    all: [bool; 2],
-    any: [bool; 2],
 }
 
+impl PartialEq for Rights {
+    fn eq(&self, other: &Rights) -> bool {
+        self.rules() == other.rules()
+    }
+}
+
+impl Eq for Rights {}
+
 /// One rule for each name, sorted. Equal results allow the same.
-pub(super) fn merge(rules: impl IntoIterator<Item = Rule>) -> Vec<Rule> {
+fn merge(rules: impl IntoIterator<Item = Rule>) -> Vec<Rule> {
     let folded = |rule: Rule| match fold(rule.resource, rule.name.as_bytes()) {
         Cow::Owned(name) => Rule { name: String::from_utf8_lossy(&name).into(), ..rule },
         Cow::Borrowed(_) => rule,
@@ -47,28 +67,44 @@ fn fold(resource: Resource, name: &[u8]) -> Cow<'_, [u8]> {
 impl Rights {
     pub fn new(rules: impl IntoIterator<Item = Rule>) -> Rights {
         let mut rights = Rights::default();
-        for rule in merge(rules) {
-            rights.0[rule.resource as usize].push(rule);
-        }
-        for table in &mut rights.0 {
-            table.all = [Level::Read, Level::Write].map(|level| table.allows_all(level, b""));
-            table.any = [Level::Read, Level::Write].map(|level| table.allows_any(level, b""));
+        for rules in merge(rules).chunk_by(|a, b| a.resource == b.resource) {
+            let mut table = Table::default();
+            rules.iter().for_each(|rule| table.push(rule.clone()));
+            rights.0[rules[0].resource as usize].tables = vec![Arc::new(table)];
         }
         rights
     }
 
-    /// All rules that count.
+    /// Combines policies without copying their rules. As in Consul, `allows_by_default` does not extend to `acl`.
+    pub fn union<'a>(parts: impl IntoIterator<Item = &'a Rights>, allows_by_default: bool) -> Rights {
+        let mut union = Rights::default();
+        parts.into_iter().for_each(|part| union.add(part));
+        if allows_by_default {
+            let has_gaps =
+                |it: &Resource| *it != Resource::Acl && union.0[*it as usize].longest_prefix(b"").is_none();
+            let defaults =
+                Resource::ALL.into_iter().filter(has_gaps).map(|it| Rule::prefix(it, "", Level::Write));
+            union.add(&Rights::new(defaults));
+        }
+        union
+    }
+
+    fn add(&mut self, other: &Rights) {
+        self.0.iter_mut().zip(&other.0).for_each(|(own, other)| own.tables.extend_from_slice(&other.tables));
+    }
+
+    /// All rules that count. Those of each resource start with its prefixes.
     pub fn rules(&self) -> Vec<Rule> {
-        self.0.iter().flat_map(|table| table.prefixes.iter().chain(&table.exact)).cloned().collect()
+        let tables = self.0.iter().flat_map(|it| &it.tables);
+        let mut rules = merge(tables.flat_map(|table| table.exact.iter().chain(&table.prefixes)).cloned());
+        rules.sort_by_key(|rule| (rule.resource, !rule.is_prefix));
+        rules
     }
 
     /// The rule that decides about a name: the exact one, or else the longest prefix.
     pub fn rule(&self, resource: Resource, name: &[u8]) -> Option<&Rule> {
-        let (table, name) = (&self.0[resource as usize], &*fold(resource, name));
-        match table.exact.binary_search_by(|rule| rule.name.as_bytes().cmp(name)) {
-            Ok(index) => Some(&table.exact[index]),
-            Err(_) => table.longest_prefix(name).map(|index| &table.prefixes[index]),
-        }
+        let (tables, name) = (&self.0[resource as usize], &*fold(resource, name));
+        tables.exact(name).or_else(|| tables.longest_prefix(name))
     }
 
     pub fn allows(&self, level: Level, resource: Resource, name: &[u8]) -> bool {
@@ -77,20 +113,59 @@ impl Rights {
 
     /// Whether every name that begins with `prefix` is allowed.
     pub fn allows_all(&self, level: Level, resource: Resource, prefix: &[u8]) -> bool {
-        let table = &self.0[resource as usize];
+        let tables = &self.0[resource as usize];
         match prefix {
-            [] => table.all.get(level as usize) == Some(&true),
-            _ => table.allows_all(level, &fold(resource, prefix)),
+            [] => tables.summary().all.get(level as usize) == Some(&true),
+            _ => tables.levels_below(&fold(resource, prefix)).all(|it| it.grants(level)),
         }
     }
 
     /// Whether some name that begins with `prefix` is allowed.
     pub(crate) fn allows_any(&self, level: Level, resource: Resource, prefix: &[u8]) -> bool {
-        let table = &self.0[resource as usize];
+        let tables = &self.0[resource as usize];
         match prefix {
-            [] => table.any.get(level as usize) == Some(&true),
-            _ => table.allows_any(level, &fold(resource, prefix)),
+            [] => tables.summary().any.get(level as usize) == Some(&true),
+            _ => tables.levels_below(&fold(resource, prefix)).any(|it| it.grants(level)),
         }
+    }
+}
+
+impl Tables {
+    fn exact(&self, name: &[u8]) -> Option<&Rule> {
+        let found = self.tables.iter().filter_map(|table| {
+            Some(&table.exact[table.exact.binary_search_by(|rule| rule.name.as_bytes().cmp(name)).ok()?])
+        });
+        found.max_by_key(|rule| rule.level)
+    }
+
+    fn longest_prefix(&self, name: &[u8]) -> Option<&Rule> {
+        let found = self.tables.iter().filter_map(|table| Some(&table.prefixes[table.longest_prefix(name)?]));
+        found.max_by_key(|rule| (rule.name.len(), rule.level))
+    }
+
+    /// The levels that names with this prefix can have.
+    fn levels_below(&self, prefix: &[u8]) -> impl Iterator<Item = Level> {
+        let below =
+            self.tables.iter().flat_map(|table| [&table.exact, &table.prefixes]).flat_map(move |rules| {
+                let first = rules.partition_point(|rule| rule.name.as_bytes() < prefix);
+                rules[first..].iter().take_while(move |rule| rule.name.as_bytes().starts_with(prefix))
+            });
+        // Another policy may have a stronger rule for the same name.
+        let deciding = below.map(|rule| match rule.is_prefix {
+            _ if self.tables.len() == 1 => Some(rule),
+            true => self.longest_prefix(rule.name.as_bytes()),
+            false => self.exact(rule.name.as_bytes()),
+        });
+        std::iter::once(self.longest_prefix(prefix))
+            .chain(deciding)
+            .map(|rule| rule.map_or(Level::Deny, |it| it.level))
+    }
+
+    fn summary(&self) -> &Summary {
+        self.summary.get_or_init(|| Summary {
+            all: [Level::Read, Level::Write].map(|needed| self.levels_below(b"").all(|it| it.grants(needed))),
+            any: [Level::Read, Level::Write].map(|needed| self.levels_below(b"").any(|it| it.grants(needed))),
+        })
     }
 }
 
@@ -111,24 +186,6 @@ impl Table {
         let last = self.prefixes.partition_point(|rule| rule.name.as_bytes() <= name).checked_sub(1);
         std::iter::successors(last, |index| self.parents[*index])
             .find(|index| name.starts_with(self.prefixes[*index].name.as_bytes()))
-    }
-
-    /// The levels that names with this prefix can have.
-    fn levels_below(&self, prefix: &[u8]) -> impl Iterator<Item = Level> {
-        let inherited = self.longest_prefix(prefix).map_or(Level::Deny, |index| self.prefixes[index].level);
-        let below = [&self.exact, &self.prefixes].into_iter().flat_map(move |rules| {
-            let first = rules.partition_point(|rule| rule.name.as_bytes() < prefix);
-            rules[first..].iter().take_while(move |rule| rule.name.as_bytes().starts_with(prefix))
-        });
-        std::iter::once(inherited).chain(below.map(|rule| rule.level))
-    }
-
-    fn allows_all(&self, needed: Level, prefix: &[u8]) -> bool {
-        self.levels_below(prefix).all(|level| level.grants(needed))
-    }
-
-    fn allows_any(&self, needed: Level, prefix: &[u8]) -> bool {
-        self.levels_below(prefix).any(|level| level.grants(needed))
     }
 }
 
@@ -170,6 +227,18 @@ mod tests {
                     rights.allows(*level, resource, name.as_bytes()) == naive(&rules, *level, &name, fold)
                 }))
             })
+        }
+
+        fn shared_tables_decide_like_merged_rules(seeds: Vec<(u8, u8)>) -> bool {
+            let rules = Vec::from_iter(seeds.iter().take(12).map(|seed| rule(Resource::Key, *seed)));
+            let policies = Vec::from_iter(rules.chunks(3).map(|rules| Rights::new(rules.to_vec())));
+            let (shared, merged) = (Rights::union(&policies, false), Rights::new(rules));
+            (0..=255).map(name).all(|name| LEVELS.iter().all(|level| {
+                [Rights::allows, Rights::allows_all, Rights::allows_any].iter().all(|allows| {
+                    let allows = |rights| allows(rights, *level, Resource::Key, name.as_bytes());
+                    allows(&shared) == allows(&merged)
+                })
+            }))
         }
 
         fn a_further_denial_never_allows_more(seeds: Vec<(u8, u8)>, denied: (u8, u8)) -> bool {

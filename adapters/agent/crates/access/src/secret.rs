@@ -71,10 +71,13 @@ impl ProofCache {
 }
 
 /// What the configuration has in place of a secret.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Hash([u8; 32]);
 
 impl Hash {
+    /// Stands for the store's anonymous token. No secret has this hash.
+    pub const ANONYMOUS: Hash = Hash([0; 32]);
+
     pub fn parse(text: &str) -> Option<Hash> {
         let digits = text.strip_prefix(VERSION)?.chars().map(|digit| digit.to_digit(16));
         let digits = digits.collect::<Option<Vec<u32>>>().filter(|digits| digits.len() == 64)?;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 use tidings_agent_runtime::env;
 
-use super::rights::{Rights, merge};
+use super::rights::Rights;
 use super::rules::{Fault, Level, Resource, Rule};
 use super::secret::{Hash, Identity};
 
@@ -27,9 +27,9 @@ pub const LIFETIME_MAX: Duration = Duration::from_secs(3653 * 24 * 3600);
 
 /// Policies, and tokens.
 const COUNT_MAX: usize = 4096;
-const POLICY_RULES_MAX: usize = 1024;
+pub const POLICY_RULES_MAX: usize = 1024;
 const TOKEN_RULES_MAX: usize = 4096;
-const TOKEN_POLICIES_MAX: usize = 64;
+pub const TOKEN_POLICIES_MAX: usize = 64;
 const NAME_MAX: usize = 128;
 
 /// A token as it is configured.
@@ -47,7 +47,7 @@ pub struct TokenSpec {
 pub struct Token {
     pub spec: TokenSpec,
     pub rights: Arc<Rights>,
-    /// Tokens of one configuration have the same number if they have the same rules. 0: no rules.
+    /// Tokens of one configuration have the same number only if they have the same rules. 0: no rules.
     pub(super) rights_number: usize,
 }
 
@@ -57,15 +57,31 @@ impl Token {
     }
 }
 
+/// The settings in `access` blocks, other than `enforce`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Options {
+    /// `api = true`: the store has further tokens.
+    pub has_api: bool,
+    /// `default_policy = "allow"`
+    pub allows_by_default: bool,
+    /// `down_policy = "deny"`
+    pub denies_when_down: bool,
+}
+
 /// The content of the `access` blocks, validated.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Tokens {
     /// `false`: refusals are only logged.
     pub enforce: bool,
+    options: Options,
     pub policies: BTreeMap<String, Vec<Rule>>,
+    policy_rights: BTreeMap<String, Rights>,
     pub by_name: BTreeMap<String, Arc<Token>>,
     by_hash: HashMap<Hash, Arc<Token>>,
-    by_rules: BTreeMap<Vec<Rule>, (usize, Arc<Rights>)>,
+    /// By the names of a token's policies, services and nodes.
+    by_grants: BTreeMap<[Vec<String>; 3], (usize, Arc<Rights>)>,
+    /// Has only what the default policy allows.
+    default_anonymous: Arc<Token>,
     host: Arc<Token>,
     /// Has no rights.
     pub(super) nobody: Arc<Token>,
@@ -111,24 +127,48 @@ pub fn identity_rules(services: &[String], nodes: &[String]) -> Vec<Rule> {
 impl Default for Tokens {
     /// Refuses everything.
     fn default() -> Tokens {
-        let everything = Resource::ALL.map(|resource| Rule::prefix(resource, "", Level::Write));
+        Tokens::new(Options::default())
+    }
+}
+
+/// The rules of [`GLOBAL_MANAGEMENT`].
+pub fn management_rules() -> Vec<Rule> {
+    Resource::ALL.map(|resource| Rule::prefix(resource, "", Level::Write)).into()
+}
+
+impl Tokens {
+    pub fn new(options: Options) -> Tokens {
         let token = |name: &str, rights, rights_number| {
             let spec = TokenSpec { name: name.to_owned(), ..TokenSpec::default() };
             Arc::new(Token { spec, rights: Arc::new(rights), rights_number })
         };
         Tokens {
             enforce: true,
-            host: token(HOST, Rights::new(everything.clone()), 1),
+            host: token(HOST, Rights::new(management_rules()), 1),
+            options,
+            default_anonymous: token(ANONYMOUS, Rights::union([], options.allows_by_default), 2),
             nobody: token(ANONYMOUS, Rights::default(), 0),
-            policies: [(GLOBAL_MANAGEMENT.to_owned(), everything.into())].into(),
+            policies: [(GLOBAL_MANAGEMENT.to_owned(), management_rules())].into(),
+            policy_rights: [(GLOBAL_MANAGEMENT.to_owned(), Rights::new(management_rules()))].into(),
             by_name: BTreeMap::new(),
             by_hash: HashMap::new(),
-            by_rules: BTreeMap::new(),
+            by_grants: BTreeMap::new(),
         }
     }
-}
 
-impl Tokens {
+    pub const fn options(&self) -> Options {
+        self.options
+    }
+
+    pub fn with_hash(&self, hash: Hash) -> Option<&Arc<Token>> {
+        self.by_hash.get(&hash)
+    }
+
+    /// Whether some token may manage ACLs, even if it has expired.
+    pub fn has_manager(&self) -> bool {
+        self.by_grants.values().any(|(_, rights)| rights.allows(Level::Write, Resource::Acl, b""))
+    }
+
     /// # Errors
     /// The name is taken, or a limit is exceeded.
     pub fn add_policy(&mut self, name: &str, rules: Vec<Rule>) -> Result<(), Fault> {
@@ -141,6 +181,7 @@ impl Tokens {
         } else if rules.len() > POLICY_RULES_MAX {
             format!("too many rules ({}); the limit is {POLICY_RULES_MAX}", rules.len())
         } else {
+            self.policy_rights.insert(name.to_owned(), Rights::new(rules.clone()));
             self.policies.insert(name.to_owned(), rules);
             return Ok(());
         };
@@ -153,11 +194,9 @@ impl Tokens {
     /// Its name or a hash is taken, a policy is missing, or a limit is exceeded.
     pub fn add_token(&mut self, spec: TokenSpec) -> Result<(), Fault> {
         self.check_token(&spec)?;
-        let rules = merge(self.rules_of(&spec)?);
-        let next = self.by_rules.len() + 2;
-        let entry = self.by_rules.entry(rules);
-        let (rights_number, rights) =
-            entry.or_insert_with_key(|rules| (next, Arc::new(Rights::new(rules.clone())))).clone();
+        let (rights, next) = (self.rights_of(&spec)?, self.by_grants.len() + 3);
+        let entry = self.by_grants.entry([&spec.policies, &spec.services, &spec.nodes].map(Vec::clone));
+        let (rights_number, rights) = entry.or_insert_with(|| (next, Arc::new(rights))).clone();
         let token = Arc::new(Token { spec, rights, rights_number });
         self.by_hash.extend(token.spec.hashes.iter().map(|hash| (*hash, Arc::clone(&token))));
         self.by_name.insert(token.spec.name.clone(), token);
@@ -201,20 +240,18 @@ impl Tokens {
         Err(Fault::new(&[word], reason))
     }
 
-    fn rules_of(&self, spec: &TokenSpec) -> Result<Vec<Rule>, Fault> {
-        let mut rules = Vec::new();
+    fn rights_of(&self, spec: &TokenSpec) -> Result<Rights, Fault> {
+        let identities = identity_rules(&spec.services, &spec.nodes);
+        let mut count = identities.len();
         for name in &spec.policies {
             let missing = || Fault::new(&["policies", name], format!("policy {name:?} is not defined"));
-            rules.extend_from_slice(self.policies.get(name).ok_or_else(missing)?);
+            count += self.policies.get(name).ok_or_else(missing)?.len();
         }
-        rules.extend(identity_rules(&spec.services, &spec.nodes));
-        if rules.len() > TOKEN_RULES_MAX {
-            return Err(Fault::new(
-                &[],
-                format!("too many rules ({}); the limit is {TOKEN_RULES_MAX}", rules.len()),
-            ));
+        if count > TOKEN_RULES_MAX {
+            return Err(Fault::new(&[], format!("too many rules ({count}); the limit is {TOKEN_RULES_MAX}")));
         }
-        Ok(rules)
+        let policies = spec.policies.iter().map(|name| &self.policy_rights[name]);
+        Ok(Rights::union(policies.chain([&Rights::new(identities)]), self.options.allows_by_default))
     }
 
     /// Whether a client falls back to the token `anonymous`.
@@ -227,15 +264,19 @@ impl Tokens {
         }
     }
 
-    /// The token of a client, expired or not; `None`: its secret is unknown.
-    pub(super) fn find(&self, identity: Identity) -> Option<&Arc<Token>> {
-        let named = |name| self.by_name.get(name).or_else(|| self.by_name.get(ANONYMOUS));
-        Some(match identity {
-            Identity::Proof(proof) => self.by_hash.get(&proof.hash())?,
-            Identity::Host => &self.host,
-            Identity::Anonymous => named(ANONYMOUS).unwrap_or(&self.nobody),
-            Identity::Certificate => named(CERTIFICATE).unwrap_or(&self.nobody),
-            Identity::Dns => named(DNS).unwrap_or(&self.nobody),
-        })
+    /// The token of a client, expired or not.
+    ///
+    /// # Errors
+    /// The files do not have it. The store may, under this hash.
+    pub(super) fn find(&self, identity: Identity) -> Result<&Arc<Token>, Hash> {
+        let name = match identity {
+            Identity::Proof(proof) => return self.with_hash(proof.hash()).ok_or(proof.hash()),
+            Identity::Host => return Ok(&self.host),
+            Identity::Anonymous => ANONYMOUS,
+            Identity::Certificate => CERTIFICATE,
+            Identity::Dns => DNS,
+        };
+        let defined = self.by_name.get(name).or_else(|| self.by_name.get(ANONYMOUS));
+        defined.or((!self.options.has_api).then_some(&self.default_anonymous)).ok_or(Hash::ANONYMOUS)
     }
 }

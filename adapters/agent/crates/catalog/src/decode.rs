@@ -249,7 +249,7 @@ impl Fields {
     }
 
     /// A duration: Go's text, or nanoseconds. Zero if absent; negative ones are kept as they are.
-    pub(crate) fn nanos(&mut self, names: Names) -> Result<i64, DecodeError> {
+    pub fn nanos(&mut self, names: Names) -> Result<i64, DecodeError> {
         let Some(value) = self.take(names) else { return Ok(0) };
         match duration::from_json(&value) {
             Some(nanos) => nanos.map_err(|error| DecodeError::Duration { names, error: error.to_string() }),

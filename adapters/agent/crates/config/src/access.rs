@@ -9,8 +9,8 @@ use chrono::DateTime;
 use serde_json::Value;
 use tidings_agent_access::rules::{self, Fault, entries};
 use tidings_agent_access::{
-    ANONYMOUS, GLOBAL_MANAGEMENT, HTTP_TOKEN, Hash, Proof, Rule, SECRET_MAX, TokenSpec, Tokens, check_name,
-    deny_mistake,
+    ANONYMOUS, AgentTokens, GLOBAL_MANAGEMENT, HTTP_TOKEN, Hash, Options, Proof, Rule, SECRET_MAX, TokenSpec,
+    Tokens, check_name, deny_mistake,
 };
 use tidings_agent_runtime::util::listen::is_off;
 use tidings_agent_runtime::util::quote::{EscapedText, redacted};
@@ -28,6 +28,14 @@ const NO_HASH: &str = "'hash' must be \"v1:\" followed by 64 hexadecimal digits,
                        put the secret itself in a file; get its hash with `tidings token create -stdin`";
 
 impl AccessSettings {
+    /// The secrets that apply only with `api = true`, by key.
+    fn api_secrets(&self) -> [(&'static str, &str); 2] {
+        [
+            ("initial_management_token", &self.initial_management_token),
+            ("agent_recovery_token", &self.recovery_token),
+        ]
+    }
+
     pub(super) fn set_source(&mut self, file: &Path, text: &str) {
         for block in &mut self.blocks {
             (block.file, block.text) = (file.to_owned(), text.to_owned());
@@ -43,7 +51,11 @@ pub struct AccessConfig {
     #[doc(hidden)]
     pub hosts: Vec<String>,
     #[doc(hidden)]
-    pub default_token: Option<Proof>,
+    pub agent_tokens: AgentTokens,
+    #[doc(hidden)]
+    pub initial_management_token: Option<String>,
+    #[doc(hidden)]
+    pub persists_tokens: bool,
     /// The names of the tokens that have expired, each with its file and line.
     expired: Vec<(String, String)>,
     /// Warnings about `deny` rules that probably miss their target.
@@ -72,10 +84,12 @@ impl AccessConfig {
             return Err(ConfigError::Setting { key: "http_open", reason: reason.to_owned() });
         }
         let sources: Vec<Source<'_>> = settings.access.blocks.iter().map(Source::new).collect();
-        let (mut tokens, mut stanzas) = (Tokens::default(), Vec::new());
+        let (mut enforce, mut options, mut stanzas) = (true, Options::default(), Vec::new());
         for source in &sources {
-            source.read(&mut tokens.enforce, &mut stanzas)?;
+            source.read(&mut enforce, &mut options, &mut stanzas)?;
         }
+        let mut tokens = Tokens::new(options);
+        tokens.enforce = enforce;
         add_http_token(&mut tokens, &settings.http_token)?;
         for stanza in stanzas.iter().filter(|stanza| stanza.kind == "policy") {
             let added = read_policy(stanza.body).and_then(|rules| tokens.add_policy(stanza.name, rules));
@@ -91,9 +105,31 @@ impl AccessConfig {
                 config.expired.push((stanza.name.to_owned(), stanza.place(&["expires".to_owned()])));
             }
         }
-        config.default_token =
-            Some(&*settings.access.default_token).filter(|it| !["", ANONYMOUS].contains(it)).map(Proof::of);
+        config.read_secrets(&settings.access)?;
         Ok(AccessConfig { tokens: Some(Arc::new(tokens)), ..config })
+    }
+
+    fn read_secrets(&mut self, given: &AccessSettings) -> Result<(), ConfigError> {
+        let too_long = |key| ConfigError::Setting {
+            key,
+            reason: format!("'{key}' must be at most {SECRET_MAX} bytes long"),
+        };
+        given
+            .api_secrets()
+            .iter()
+            .try_for_each(|(key, it)| if it.len() > SECRET_MAX { Err(too_long(key)) } else { Ok(()) })?;
+        let secret = |text: &str| (!["", ANONYMOUS].contains(&text)).then(|| text.to_owned());
+        let [default, dns, recovery] = [&given.default_token, &given.dns_token, &given.recovery_token]
+            .map(|it| secret(it).as_deref().map(Proof::of));
+        self.agent_tokens = AgentTokens { default, dns, recovery };
+        self.initial_management_token = secret(&given.initial_management_token);
+        self.persists_tokens = given.persists_tokens;
+        Ok(())
+    }
+
+    #[doc(hidden)]
+    pub fn has_api(&self) -> bool {
+        self.tokens.as_ref().is_some_and(|tokens| tokens.options().has_api)
     }
 
     #[doc(hidden)]
@@ -107,18 +143,33 @@ impl AccessConfig {
             notice(&format!("Warning: token {name:?} has expired ({place})"));
         }
         self.rule_warnings.iter().for_each(|warning| notice(warning));
-        match (&self.tokens, self.default_token) {
-            (None, _) if !settings.access.default_token.is_empty() => {
-                notice("Warning: 'default_token' has no effect without 'access'")
+        for (key, _) in
+            settings.access.api_secrets().iter().filter(|(_, it)| !it.is_empty() && !self.has_api())
+        {
+            notice(&format!("Warning: '{key}' has no effect without api = true in 'access'"));
+        }
+        for (key, secret, proof, clients) in [
+            (
+                "default_token",
+                &settings.access.default_token,
+                self.agent_tokens.default,
+                "requests without a token",
+            ),
+            ("dns_token", &settings.access.dns_token, self.agent_tokens.dns, "DNS queries"),
+        ] {
+            match (&self.tokens, proof) {
+                (None, _) if !secret.is_empty() => {
+                    notice(&format!("Warning: '{key}' has no effect without 'access'"))
+                }
+                (Some(tokens), Some(proof))
+                    if !self.has_api() && tokens.with_hash(proof.hash()).is_none() =>
+                {
+                    notice(&format!(
+                        "Warning: '{key}' matches no token in 'access', so {clients} will be denied"
+                    ));
+                }
+                _ => {}
             }
-            (Some(tokens), Some(proof))
-                if !tokens.by_name.values().any(|it| it.spec.hashes.contains(&proof.hash())) =>
-            {
-                notice(
-                    "Warning: 'default_token' matches no token in 'access', so requests without a token will be denied",
-                );
-            }
-            _ => {}
         }
         let has_port = !is_off(&settings.rpc_addr) && socket_path(&settings.rpc_addr).is_none();
         if self.tokens.is_some() && has_port && settings.rpc_auth.is_empty() {
@@ -206,7 +257,12 @@ impl Block {
 }
 
 impl Source<'_> {
-    fn read<'a>(&'a self, enforce: &mut bool, stanzas: &mut Vec<Stanza<'a>>) -> Result<(), ConfigError> {
+    fn read<'a>(
+        &'a self,
+        enforce: &mut bool,
+        options: &mut Options,
+        stanzas: &mut Vec<Stanza<'a>>,
+    ) -> Result<(), ConfigError> {
         let wrong = |word: &str, reason: String| ConfigError::Definition {
             place: self.place(None, &["access".to_owned(), word.to_owned()]),
             reason,
@@ -215,7 +271,20 @@ impl Source<'_> {
         for (kind, value) in entries(&self.block.value).ok_or_else(no_block)? {
             match (kind, value) {
                 ("enforce", Value::Bool(on)) => *enforce = *on,
-                ("enforce", _) => return Err(wrong(kind, "'enforce' must be true or false".to_owned())),
+                ("api", Value::Bool(on)) => options.has_api = *on,
+                ("enforce" | "api", _) => return Err(wrong(kind, format!("'{kind}' must be true or false"))),
+                ("default_policy", _) if value == "allow" || value == "deny" => {
+                    options.allows_by_default = value == "allow"
+                }
+                ("default_policy", _) => {
+                    return Err(wrong(kind, format!("'{kind}' must be \"allow\" or \"deny\"")));
+                }
+                ("down_policy", _) if value == "extend-cache" || value == "deny" => {
+                    options.denies_when_down = value == "deny"
+                }
+                ("down_policy", _) => {
+                    return Err(wrong(kind, format!("'{kind}' must be \"extend-cache\" or \"deny\"")));
+                }
                 ("policy" | "token", _) => {
                     let no_name = || wrong(kind, format!("a {kind} needs a name: {kind} \"NAME\" {{ ... }}"));
                     for (name, body) in entries(value).ok_or_else(no_name)? {
@@ -225,8 +294,9 @@ impl Source<'_> {
                     }
                 }
                 _ => {
-                    let reason =
-                        format!("access: unknown key {kind:?}; valid keys are enforce, policy and token");
+                    let reason = format!(
+                        "access: unknown key {kind:?}; valid keys are api, default_policy, down_policy, enforce, policy and token"
+                    );
                     return Err(wrong(kind, reason));
                 }
             }

@@ -249,6 +249,7 @@ impl RegistryConfig {
             || !self.watches.is_empty()
             || self.data_dir.is_some()
             || self.defines
+            || self.access.has_api()
             || self.wan.gateway.is_some()
     }
 

@@ -110,7 +110,7 @@ pub(super) async fn look_up(
     match timeout_at(*deadline, found).await.unwrap_or(Err(LookupError::Unavailable)) {
         Ok(found) => Ok(found.unwrap_or(Listing::Nothing)),
         Err(
-            LookupError::Denied(Denied::Guessing)
+            LookupError::Denied(Denied::Guessing | Denied::Unavailable(_))
             | LookupError::Template(_)
             | LookupError::NotJoined(_)
             | LookupError::Unavailable,

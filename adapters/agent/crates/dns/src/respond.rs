@@ -127,7 +127,15 @@ impl Responder {
         let later = |request, known| Response::Later(PendingQuestion { request, transport, client, known });
         let Some((outcome, missing)) = found else { return (later(request, Resolution::Large), None) };
         super::authorize::record(caller, &request.name);
+        let is_unchecked = caller.is_rejected() && caller.unavailable().is_some();
         match outcome {
+            // Resolvers would cache the claim that a name does not exist.
+            Outcome::Reply(_) if is_unchecked => {
+                (self.ready(&request, transport, Reply::failed(Rcode::ServFail)), None)
+            }
+            Outcome::NotAuthoritative(reply) if is_unchecked && !others && reply.rcode == Rcode::NxDomain => {
+                (self.ready(&request, transport, Reply::failed(Rcode::ServFail)), None)
+            }
             Outcome::Reply(_) if !self.directory.is_ready() => (later(request, Resolution::Early), None),
             Outcome::Reply(reply) if reply.rcode == Rcode::NxDomain => match self.listed(&request.name) {
                 Some(listed) => (later(request, listed), None),

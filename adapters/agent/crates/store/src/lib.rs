@@ -16,6 +16,7 @@
 //! | `replicated` | the backend that is replicated across three or five agents |
 //! | `indexes` | what those two backends derive from the store: watchers, lock holders and the sessions of each node |
 //! | `etcd` | the etcd backend |
+//! | `acl_keys`, `acl_hosts` | where ACLs are kept, and which hosts may hold them |
 //! | `quota` | rejects growth beyond the disk or the quota |
 //! | `or_empty` | the `get-or-empty` verb of transactions |
 //! | `health` | the state of the replicas, for HTTP checks and monitoring |
@@ -30,6 +31,8 @@
 #![forbid(unsafe_code)]
 #![allow(rustdoc::private_intra_doc_links)]
 
+pub mod acl_hosts;
+pub mod acl_keys;
 pub mod announce;
 pub mod api;
 pub mod backup;
@@ -76,6 +79,7 @@ use self::holders::Holders;
 use self::indexes::Indexes;
 use self::local::Local;
 use self::quota::{Admitted, Quota, split};
+pub use self::reads::Snapshot;
 pub use self::replicated::ReplicaConfig;
 use self::replicated::Replicated;
 use self::tracker::OwnBackend;

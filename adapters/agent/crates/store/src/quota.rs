@@ -10,6 +10,7 @@ use tidings_agent_runtime::util::mutex::lock;
 use tidings_core::store::{Commit, Condition, Entry, Operation, Session, Store};
 use tidings_replica::{Room, Size};
 
+use super::acl_keys;
 use super::types::StoreError;
 
 /// The last part of the key in which a lock with several holders lists them.
@@ -56,19 +57,22 @@ impl Quota {
         operations: &[Operation],
         room: Room,
     ) -> Result<(), StoreError> {
-        let (mut written, mut is_for_locks) = (0, true);
+        let (mut written, mut may_use_reserve) = (0, true);
         for operation in operations {
             if let Operation::Put { key, value, condition, .. } = operation {
                 written += Store::entry_size(key, value);
-                is_for_locks &= matches!(condition, Condition::Lock(_) | Condition::Unlock(_))
+                may_use_reserve &= matches!(condition, Condition::Lock(_) | Condition::Unlock(_))
                     || key.rsplit(|byte| *byte == b'/').next() == Some(HOLDERS);
             }
         }
+        // A full store must still be able to revoke a token.
+        may_use_reserve |=
+            operations.iter().any(|it| matches!(it, Operation::Put { key, .. } if key == acl_keys::REVISION));
         let added =
             if store.size() + written <= self.size_max(room) { written } else { growth(store, operations) };
-        self.admit_growth(store.size(), added, is_for_locks, room)?;
+        self.admit_growth(store.size(), added, may_use_reserve, room)?;
         // Even an overwrite lengthens the log, and must leave room for the compaction that shortens it.
-        if is_for_locks { Ok(()) } else { require_free(store.size() + written, room) }
+        if may_use_reserve { Ok(()) } else { require_free(store.size() + written, room) }
     }
 
     pub(super) fn admit_session(
@@ -103,7 +107,13 @@ impl Quota {
         (size + lock(&self.state).rejected > self.size_max(room)).then(|| self.exceeded("it", size, room))
     }
 
-    fn admit_growth(&self, size: u64, added: u64, is_for_locks: bool, room: Room) -> Result<(), StoreError> {
+    fn admit_growth(
+        &self,
+        size: u64,
+        added: u64,
+        may_use_reserve: bool,
+        room: Room,
+    ) -> Result<(), StoreError> {
         let (size_max, state) = (self.size_max(room), &mut *lock(&self.state));
         if size + added <= size_max {
             state.lock_ceiling = None;
@@ -111,7 +121,7 @@ impl Quota {
         }
         let ceiling =
             *state.lock_ceiling.get_or_insert(size.max(size_max) + LOCK_RESERVE_MIN.max(size_max / 16));
-        if added == 0 || is_for_locks && size + added <= ceiling {
+        if added == 0 || may_use_reserve && size + added <= ceiling {
             return Ok(());
         }
         // One oversized write says nothing about the state of the store.

@@ -5,12 +5,15 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use tidings_agent_access::{Gate, Identity};
 use tidings_agent_runtime::threads::bulk;
 use tidings_core::Time;
 use tidings_core::store::{Entry, Failed, Operation, Store};
 
 use super::indexes::index_of;
-use super::{PAGE_BYTES, ReadResult, ReadTarget, StoreBackend, StoreError, WaitOptions, or_empty, page_size};
+use super::{
+    PAGE_BYTES, ReadResult, ReadTarget, StoreBackend, StoreError, WaitOptions, acl_keys, or_empty, page_size,
+};
 
 /// The store at one moment. It may be the last owner of much deleted data, so another thread frees it.
 pub struct Snapshot(Box<Store>);
@@ -149,6 +152,25 @@ impl StoreBackend {
             StoreBackend::Replicated(it) => it.read(stale, read).await.map(Some),
             _ => Ok(self.peek(read)),
         }
+    }
+
+    /// The current state, for several reads. `None`: the data is in etcd.
+    ///
+    /// # Errors
+    /// The store is unavailable.
+    pub async fn snapshot(&self) -> Result<Option<Snapshot>, StoreError> {
+        self.view(None, false, Snapshot::of).await
+    }
+
+    /// Loads a client's token. This agent may have just become the leader, so its cache may lag behind its store.
+    pub async fn load_token(&self, gate: &Gate, identity: Identity) {
+        let Some(hash) = gate.hash_in_store(identity) else { return };
+        if self.peek(|store| Some(store.get(acl_keys::REVISION)?.modify_index)).flatten()
+            > Some(gate.cache().index())
+        {
+            return Box::pin(gate.cache().fetch(hash)).await;
+        }
+        gate.load(identity).await;
     }
 
     /// Reads this agent's copy, however old it is. `read` must be brief.

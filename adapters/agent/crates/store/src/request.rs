@@ -17,6 +17,11 @@ pub(super) const TRANSACTION: &str = "/v1/txn";
 pub const SNAPSHOT: &str = "/v1/snapshot";
 /// The path at which the store host gives the prepared queries to other members, and takes theirs. HTTP does not serve it.
 pub const QUERIES: &str = "/member/store/queries";
+/// The paths at which other members fetch tokens, and wait for them to change.
+pub const TOKENS: &str = "/member/store/tokens";
+pub const TOKEN_CHANGES: &str = "/member/store/token-changes";
+/// The path prefix of the ACL API.
+pub const ACL: &str = "/v1/acl/";
 
 pub struct StoreRequest<'a> {
     pub http: Cow<'a, Request>,
@@ -54,7 +59,7 @@ pub(super) enum Kind {
     Watch,
     /// Never sent again once the store host may have received it.
     Write,
-    /// Renews a session, or is a message between replicas. It is as urgent as a write, and as safe to repeat as a read.
+    /// Renews a session, fetches tokens, or is a message between replicas. It is as urgent as a write, and as safe to repeat as a read.
     Renewal,
 }
 
@@ -84,7 +89,7 @@ impl<'a> StoreRequest<'a> {
         let kind = match wait {
             Some(_) => Kind::Watch,
             None if is_read => Kind::Read,
-            None if http.path.starts_with("/v1/session/renew/") => Kind::Renewal,
+            None if http.path.starts_with("/v1/session/renew/") || http.path == TOKENS => Kind::Renewal,
             None => Kind::Write,
         };
         let is_stale = is_read && http.params.consistency() == Ok("stale");

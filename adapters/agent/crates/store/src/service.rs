@@ -58,9 +58,9 @@ impl StoreService {
         agent: Context,
         backend: Option<Arc<StoreBackend>>,
         is_shared: bool,
-        tracker: StoreTracker,
         bounds: &Requests,
     ) -> Self {
+        let tracker = agent.tracker.clone();
         let forwarder = Forwarder::new(
             agent.catalog.clone(),
             tracker.clone(),
@@ -88,6 +88,14 @@ impl StoreService {
     /// Whether this agent hosts the cluster's store, or is one of its replicas or spares, or shares a `-dev` store.
     pub const fn is_shared(&self) -> bool {
         self.is_shared
+    }
+
+    pub const fn context(&self) -> &Context {
+        &self.agent
+    }
+
+    pub fn uses_etcd(&self) -> bool {
+        matches!(self.backend.as_deref(), Some(StoreBackend::Etcd(_)))
     }
 
     pub const fn snapshots(&self) -> &Snapshots {

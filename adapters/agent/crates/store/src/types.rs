@@ -86,7 +86,7 @@ pub struct WaitOptions {
 
 impl WaitOptions {
     /// Starts the clock of a blocking query. `None` if it waits on a hash, which the store does not support.
-    pub(crate) fn of(query: &BlockingQuery) -> Option<WaitOptions> {
+    pub fn of(query: &BlockingQuery) -> Option<WaitOptions> {
         Some(WaitOptions { index: query.index()?, end: query.end() })
     }
 }

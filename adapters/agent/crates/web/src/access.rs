@@ -89,6 +89,16 @@ impl Access<'_> {
     }
 }
 
+/// Loads a client's token from the store if [`Access`] is going to look at it.
+pub async fn load_token(gate: &Gate, head: &Head<'_>) {
+    if gate.has_api()
+        && (head.headers.contains_key(ORIGIN) || gate.mode() == Mode::Trial)
+        && let identity @ Identity::Proof(_) = credentials(head).identity
+    {
+        gate.load(identity).await;
+    }
+}
+
 /// Whether a request is cross-site. Browsers send such requests, although the page cannot read the response.
 pub fn is_cross_origin(headers: &HeaderMap) -> bool {
     let line = |name| headers.get(name).and_then(|line| line.to_str().ok());

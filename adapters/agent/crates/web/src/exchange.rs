@@ -58,6 +58,7 @@ pub(super) async fn respond<A: Api>(
     let has_body = !body.is_end_stream();
     let is_blocking = is_blocking(&known);
     let credentials = credentials(&known);
+    api.prepare(&known).await;
     let mut under_way = None;
     let mut large = None;
     let admission = admit(api, admitted, &known, &mut under_way)

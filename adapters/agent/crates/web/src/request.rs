@@ -96,6 +96,11 @@ pub trait Api: Send + Sync + 'static {
     /// The log for refused clients.
     fn log(&self) -> &Log;
 
+    /// Loads what the checks of a request's head depend on.
+    fn prepare(&self, _head: &Head<'_>) -> impl Future<Output = ()> + Send {
+        async {}
+    }
+
     /// Refuses a request before its body is read, or returns `None`.
     fn refusal(&self, head: &Head<'_>) -> Option<Response>;
 

@@ -218,8 +218,11 @@ impl<E: Into<Response>> From<Result<Response, E>> for Response {
 
 impl From<Denied> for Response {
     fn from(denied: Denied) -> Self {
-        let status =
-            if denied == Denied::Guessing { StatusCode::TOO_MANY_REQUESTS } else { StatusCode::FORBIDDEN };
+        let status = match denied {
+            Denied::Guessing => StatusCode::TOO_MANY_REQUESTS,
+            Denied::Unavailable(_) => StatusCode::INTERNAL_SERVER_ERROR,
+            Denied::Unknown | Denied::Lacks(_) => StatusCode::FORBIDDEN,
+        };
         Response::error(status, denied)
     }
 }

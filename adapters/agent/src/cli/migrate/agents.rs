@@ -4,6 +4,7 @@ use clap::{Args, Parser};
 use http::StatusCode;
 use serde::Deserialize;
 use tidings_agent_access::{Level, Resource, Rights, Rule};
+use tidings_agent_acl::model::StoreStatus;
 use tidings_agent_command::connection::web::{HttpFlags, REQUEST_TIMEOUT};
 use tidings_agent_command::flags::Switch as _;
 use tidings_agent_command::terminal::{Context as _, Failure, Terminal};
@@ -92,6 +93,16 @@ fn api(
 ) -> Result<Api, Failure> {
     // Both clients need the token, and a token file that is a pipe can be read only once.
     let token = if credentials == Credentials::All { flags.token(terminal)? } else { None };
+    api_with_token(system, flags, credentials, token, terminal)
+}
+
+pub(super) fn api_with_token(
+    system: System,
+    flags: &HttpFlags,
+    credentials: Credentials,
+    token: Option<String>,
+    terminal: &mut Terminal<'_>,
+) -> Result<Api, Failure> {
     let outer = terminal.env;
     let env = |name: &str| match name {
         "TIDINGS_HTTP_TOKEN" => token.clone(),
@@ -272,7 +283,18 @@ impl Agents {
                  migrate acls` to the configuration, or pass -allow-no-acls",
             ));
         }
+        if setup.both_have_acls() && allows_bootstrap(&self.tidings).await? == Some(true) {
+            return Err(self.tidings.error("anyone could still get a management token with `acl bootstrap`. Run `tidings migrate acls -store` first"));
+        }
         Ok(setup)
+    }
+}
+
+/// `None` if the agent's ACL API is off.
+pub(super) async fn allows_bootstrap(tidings: &Api) -> Result<Option<bool>, ApiError> {
+    match tidings.get::<StoreStatus>("acl/store").await {
+        Err(error) if error.status.is_some_and(|it| matches!(it.as_u16(), 401 | 403 | 404 | 501)) => Ok(None),
+        status => Ok(Some(status?.allows_bootstrap)),
     }
 }
 
@@ -297,7 +319,7 @@ pub(super) async fn require(
     agent: &Config,
     needs: &[Need<'_>],
 ) -> Result<Option<Rights>, ApiError> {
-    let Some(token) = api.get_unless::<Token>("acl/token/self", StatusCode::UNAUTHORIZED).await? else {
+    let Some(token) = api.get_unless::<Token>(api.own_token_path(), StatusCode::UNAUTHORIZED).await? else {
         return Ok(None);
     };
     let rules = rules_of(api, &token, &agent.datacenter).await?;

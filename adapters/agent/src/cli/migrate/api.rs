@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use http::{Method, StatusCode};
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Deserializer};
 use thiserror::Error;
+pub(super) use tidings_agent_acl::model::nullable;
 use tidings_agent_command::connection::web::{HttpClient, Reply, RequestError};
 use tidings_agent_command::terminal::Failure;
 use tokio::time::{Instant, sleep};
@@ -71,6 +71,13 @@ pub(super) struct Api {
 impl Api {
     pub(super) fn error(&self, reason: impl Into<String>) -> ApiError {
         ApiError { system: self.system, reason: reason.into(), status: None, is_transient: false }
+    }
+
+    pub(super) const fn own_token_path(&self) -> &'static str {
+        match self.system {
+            System::Consul => "acl/token/self",
+            System::Tidings => "acl/token/self?rules",
+        }
     }
 
     /// Adds the name of the system to an error.
@@ -146,11 +153,4 @@ impl Api {
             reply => self.named(self.success(path, reply)?.json()).map(Some),
         }
     }
-}
-
-/// Reads `null` as an empty list or map.
-pub(super) fn nullable<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
-    from: D,
-) -> Result<T, D::Error> {
-    Ok(Option::deserialize(from)?.unwrap_or_default())
 }

@@ -6,14 +6,15 @@ use serde::Deserialize;
 use serde_json::Value;
 use thiserror::Error;
 use tidings_agent_access::rules::{self, entries};
-use tidings_agent_access::{GLOBAL_MANAGEMENT, Level, Resource, Rule, check_name, identity_rules};
+use tidings_agent_access::{
+    GLOBAL_MANAGEMENT, Level, Resource, Rights, Rule, check_name, identity_rules, management_rules,
+};
+use tidings_agent_acl::model::{self, GLOBAL_MANAGEMENT_ID, NodeIdentity, ServiceIdentity, Source};
 use tidings_agent_command::connection::web::part;
 use tidings_agent_config::hcl;
 
 use super::api::{Api, ApiError, System, nullable};
 
-/// The built-in policy can be renamed, so only its ID identifies it.
-const GLOBAL_MANAGEMENT_ID: &str = "00000000-0000-0000-0000-000000000001";
 /// The name in Tidings of the templated policy `builtin/dns`.
 const DNS_POLICY: &str = "consul-builtin-dns";
 
@@ -27,6 +28,9 @@ pub(super) struct Token {
     pub(super) description: String,
     pub(super) expiration_time: Option<String>,
     pub(super) auth_method: String,
+    local: bool,
+    create_time: Option<String>,
+    pub(super) source: Option<Source>,
     /// In Consul, only a legacy token has rules of its own. Tidings reports a token's effective rules here.
     pub(super) rules: String,
     #[serde(deserialize_with = "nullable")]
@@ -38,7 +42,7 @@ pub(super) struct Token {
 /// What both a token and a role can have.
 #[derive(Default, Deserialize, PartialEq)]
 #[serde(default, rename_all = "PascalCase")]
-struct Links {
+pub(super) struct Links {
     #[serde(deserialize_with = "nullable")]
     policies: Vec<Link>,
     #[serde(deserialize_with = "nullable")]
@@ -142,6 +146,7 @@ pub(super) struct Policy {
     /// A name that is valid in Tidings.
     pub(super) name: String,
     pub(super) scope: Scope,
+    pub(super) original: model::Policy,
     pub(super) rules: Result<RuleSet, Inconvertible>,
 }
 
@@ -187,30 +192,31 @@ impl Directory {
     }
 
     pub(super) async fn load_policy(&mut self, api: &Api, id: &str) -> Result<(), ApiError> {
-        #[derive(Deserialize)]
-        #[serde(rename_all = "PascalCase")]
-        struct Shown {
-            name: String,
-            rules: String,
-            #[serde(default)]
-            datacenters: Scope,
-        }
         if self.policies.contains_key(id) {
             return Ok(());
         }
+        // The built-in policy can be renamed, so only its ID identifies it.
         let policy = if id == GLOBAL_MANAGEMENT_ID {
-            let rules = Resource::ALL.map(|resource| Rule::prefix(resource, "", Level::Write)).into();
+            let rules = management_rules();
             let rules = Ok(RuleSet { rules, ..RuleSet::default() });
-            Policy { name: GLOBAL_MANAGEMENT.to_owned(), scope: Scope::default(), rules }
+            Policy {
+                name: GLOBAL_MANAGEMENT.to_owned(),
+                scope: Scope::default(),
+                original: model::Policy::default(),
+                rules,
+            }
         } else {
-            let Shown { name, rules, datacenters } = api.get(&format!("acl/policy/{}", part(id))).await?;
+            let original: model::Policy = api.get(&format!("acl/policy/{}", part(id))).await?;
+            let (name, rules) = (
+                original.name.clone(),
+                original.rules.as_ref().ok_or_else(|| api.error("a policy has no rules"))?,
+            );
             let is_usable = check_name(&name).is_ok() && ![GLOBAL_MANAGEMENT, DNS_POLICY].contains(&&*name);
             let name = if is_usable { name } else { unique_name(&name, id) };
-            let rules = match api.system {
-                System::Consul => parse_consul_rules(&rules),
-                System::Tidings => parse_rules(&rules),
-            };
-            Policy { name, scope: datacenters, rules }
+            let is_from_file = api.system == System::Tidings
+                && id == tidings_agent_acl::files::id(model::Kind::Policy, &original.name);
+            let rules = if is_from_file { parse_rules(rules) } else { parse_consul_rules(rules) };
+            Policy { name, scope: Scope(Some(original.datacenters.clone())), original, rules }
         };
         self.policies.insert(id.to_owned(), policy);
         Ok(())
@@ -223,7 +229,7 @@ impl Directory {
     /// The token must have been [loaded](Self::load).
     pub(super) fn flatten(&self, token: &Token, datacenter: &str) -> Result<Grants, Inconvertible> {
         let mut grants = Grants::default();
-        if token.roles.is_empty() && token.links == Links::default() && !token.rules.is_empty() {
+        if token.is_legacy() {
             grants.policies.insert(unique_name("legacy", &token.id), parse_legacy_rules(&token.rules)?);
         }
         for links in self.links(token) {
@@ -251,6 +257,98 @@ impl Directory {
             }
         }
         Ok(grants)
+    }
+}
+
+/// A policy for rules that Consul keeps elsewhere. Its ID is the same in every run.
+fn derived_policy(
+    name: String,
+    set: &RuleSet,
+    policies: &mut BTreeMap<String, model::Policy>,
+) -> Result<model::Link, Inconvertible> {
+    let (id, text) = (
+        tidings_agent_acl::files::id(model::Kind::Policy, &format!("derived {name}")),
+        rules::render(&set.rules),
+    );
+    if Rights::new(parse_consul_rules(&text)?.rules) != Rights::new(set.rules.clone()) {
+        return Err(Inconvertible("a name in its rules cannot be written in a policy".to_owned()));
+    }
+    policies
+        .insert(id.clone(), model::Policy { id: id.clone(), name, rules: Some(text), ..Default::default() });
+    Ok(model::Link::with_id(id))
+}
+
+impl Links {
+    /// Replaces templated policies with identities, or with a policy that is added to `policies`.
+    pub(super) fn for_store(
+        &self,
+        datacenter: &str,
+        policies: &mut BTreeMap<String, model::Policy>,
+    ) -> Result<model::Grants, Inconvertible> {
+        let service =
+            |name: &str, datacenters| ServiceIdentity { service_name: name.to_owned(), datacenters };
+        let node = |name: &str, datacenter: &str| NodeIdentity {
+            node_name: name.to_owned(),
+            datacenter: datacenter.to_owned(),
+        };
+        let mut grants = model::Grants {
+            policies: self.policies.iter().map(|it| model::Link::with_id(&it.id)).collect(),
+            roles: Vec::new(),
+            service_identities: self
+                .service_identities
+                .iter()
+                .map(|it| service(&it.name, it.datacenters.0.clone().unwrap_or_default()))
+                .collect(),
+            node_identities: self.node_identities.iter().map(|it| node(&it.name, &it.datacenter)).collect(),
+        };
+        for template in self.templated_policies.iter().filter(|it| it.datacenters.includes(datacenter)) {
+            match (&*template.name, &template.template_variables) {
+                ("builtin/service", Some(it)) => {
+                    grants.service_identities.push(service(&it.name, Vec::new()))
+                }
+                ("builtin/node", Some(it)) => grants.node_identities.push(node(&it.name, datacenter)),
+                ("builtin/dns", _) => {
+                    grants.policies.push(derived_policy(DNS_POLICY.to_owned(), &dns_rules(), policies)?)
+                }
+                (name, _) => {
+                    return Err(Inconvertible(format!("the templated policy {name:?} is not supported")));
+                }
+            }
+        }
+        Ok(grants)
+    }
+}
+
+impl Token {
+    fn is_legacy(&self) -> bool {
+        self.roles.is_empty() && self.links == Links::default() && !self.rules.is_empty()
+    }
+
+    pub(super) fn for_store(
+        &self,
+        datacenter: &str,
+        policies: &mut BTreeMap<String, model::Policy>,
+    ) -> Result<model::Token, Inconvertible> {
+        let mut grants = self.links.for_store(datacenter, policies)?;
+        grants.roles = self.roles.iter().map(|it| model::Link::with_id(&it.id)).collect();
+        if self.is_legacy() {
+            grants.policies.push(derived_policy(
+                unique_name("legacy", &self.id),
+                &parse_legacy_rules(&self.rules)?,
+                policies,
+            )?);
+        }
+        Ok(model::Token {
+            id: self.id.clone(),
+            secret: self.secret.clone(),
+            description: self.description.clone(),
+            grants,
+            local: self.local,
+            auth_method: self.auth_method.clone(),
+            expiration_time: self.expiration_time.clone().filter(|it| it != model::NEVER),
+            create_time: self.create_time.clone().unwrap_or_else(|| model::NEVER.to_owned()),
+            ..Default::default()
+        })
     }
 }
 

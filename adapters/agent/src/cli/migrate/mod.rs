@@ -1,5 +1,6 @@
 //! `migrate`: moves a running Consul datacenter to Tidings (`adapters/agent/docs/migrate.md`).
 
+mod acl_import;
 pub(super) mod acls;
 mod agents;
 mod api;

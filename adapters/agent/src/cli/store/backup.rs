@@ -16,7 +16,7 @@ use tidings_agent_runtime::util::errors::reason;
 use tidings_agent_runtime::util::files;
 use tidings_agent_runtime::util::quote::EscapedText;
 use tidings_agent_store::backup::archive::{self, Origin};
-use tidings_agent_store::backup::{Backup, FILE_BYTES_MAX, RestoreReport};
+use tidings_agent_store::backup::{ACLS_RESTORED, Backup, FILE_BYTES_MAX, RestoreReport};
 
 use super::Store;
 
@@ -63,6 +63,9 @@ pub(crate) struct RestoreFlags {
     /// backward
     #[arg(long, switch = false)]
     force: bool,
+    /// Keep the store's current tokens and policies; otherwise tokens that were revoked since the backup work again
+    #[arg(long, switch = false)]
+    skip_acls: bool,
     #[command(flatten)]
     web: HttpFlags,
     #[arg(hide = true)]
@@ -137,13 +140,17 @@ pub(crate) async fn restore(flags: RestoreFlags, terminal: &mut Terminal<'_>) ->
     let (format, path) = (flags.web.format()?, only_file(&flags.words)?);
     let file =
         load(path).map_err(|error| reason(&error)).context(&format!("Error reading '{}'", shown(path)))?;
-    let (backup, origin) =
+    let (mut backup, origin) =
         archive::read(&file).context(&format!("Error: cannot restore '{}'", shown(path)))?;
     let mut summary = Summary::of(&backup, &origin);
     let contents = format!("{}, from {}", summary.contents(), EscapedText(&summary.created));
     if flags.check {
         return format.print(terminal, &summary, || format!("The backup is intact: {contents}"));
     }
+    if flags.skip_acls {
+        backup.remove_acls();
+    }
+    let has_acls = backup.has_acls();
     let Restored { report, restored_into } = match &flags.data_dir {
         Some(dir) => restore_offline(dir, backup, &origin, terminal)?,
         None => {
@@ -153,6 +160,9 @@ pub(crate) async fn restore(flags: RestoreFlags, terminal: &mut Terminal<'_>) ->
     };
     if let Some(warning) = restored_into.and_then(|target| origin.datacenter_warning(&target)) {
         terminal.warn(warning);
+    }
+    if has_acls {
+        terminal.warn(ACLS_RESTORED);
     }
     let RestoreReport { written, deleted, locked } = report;
     if locked > 0 {
@@ -171,7 +181,12 @@ async fn restore_online(
     terminal: &mut Terminal<'_>,
 ) -> Result<Restored, Failure> {
     let store = Store::new(flags.web.client(terminal)?);
-    let query = if flags.force { "?force" } else { "" };
+    let query = match (flags.force, flags.skip_acls) {
+        (true, true) => "?force&skip-acls",
+        (true, false) => "?force",
+        (false, true) => "?skip-acls",
+        (false, false) => "",
+    };
     let reply = store.wait(terminal, store.snapshot(Method::PUT, query, file.into())).await;
     reply.and_then(|reply| reply.json()).map_err(|error| match error {
         RequestError::Refused(why) => Failure::because("Error restoring", why),

@@ -11,11 +11,12 @@ use tidings_test_support::wait::until;
 use super::{NO_TOKEN, Node};
 use crate::support::access::{OPERATOR, config};
 
+pub(super) const FLAGS: [&str; 3] = ["-dev", "-dns-addr=127.0.0.1:0", "-rest-addr=127.0.0.1:0"];
 const KINDS: [&str; 10] =
     ["key", "node", "service", "session", "event", "agent", "query", "acl", "operator", "keyring"];
 
 /// The row in `routes.rs`, the request, the right, and what who has it gets: a status, or a text that only its list has.
-const ROUTES: &str = r#"
+pub(super) const ROUTES: &str = r#"
 /v1/agent/self | GET /v1/agent/self | agent:read | 200
 /v1/agent/version | GET /v1/agent/version | agent:read | 200
 /v1/agent/host | GET /v1/agent/host | operator:read | 200
@@ -163,7 +164,7 @@ use-key | {"key":"?"} | keyring:write | 500
 versions | {} | node:read | 200
 "#;
 
-fn rows(table: &str) -> Vec<[&str; 4]> {
+pub(super) fn rows(table: &str) -> Vec<[&str; 4]> {
     table.trim().lines().map(|line| line.split(" | ").collect::<Vec<_>>().try_into().unwrap()).collect()
 }
 
@@ -181,6 +182,11 @@ pub(super) fn token(which: &str, right: &str) -> String {
 
 /// An agent with both tokens for each right.
 pub(super) fn start() -> Node {
+    Node::start("accessbox", &config(&policies()), &FLAGS)
+}
+
+/// The name and the rules of each token.
+pub(super) fn policies() -> Vec<(String, String)> {
     let mut tokens = Vec::new();
     for kinds in KINDS.into_iter().chain(["node+service", "session+key", "event+node"]) {
         for level in ["read", "write"] {
@@ -194,7 +200,7 @@ pub(super) fn start() -> Node {
             tokens.push((token("but", &right), rules(&others, "write") + &less));
         }
     }
-    Node::start("accessbox", &config(&tokens), &["-dev", "-dns-addr=127.0.0.1:0", "-rest-addr=127.0.0.1:0"])
+    tokens
 }
 
 /// What the requests refer to.
@@ -249,7 +255,7 @@ fn tokens(right: &str) -> (Vec<String>, Vec<String>) {
     (lacking, each("only", '/').chain([OPERATOR.to_owned()]).collect())
 }
 
-fn check_request(node: &Node, things: &mut Things, request: &str, right: &str, expected: &str) {
+pub(super) fn check_request(node: &Node, things: &mut Things, request: &str, right: &str, expected: &str) {
     let mut words = request.splitn(3, ' ');
     let (method, path, body) =
         (words.next().unwrap(), words.next().unwrap(), words.next().unwrap_or_default());

@@ -1,5 +1,6 @@
 //! Access control, at real agents. All secrets here are made from the names of their tokens.
 
+mod api;
 mod clients;
 mod cluster;
 mod datacenters;

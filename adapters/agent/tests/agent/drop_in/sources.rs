@@ -28,13 +28,13 @@ fn the_images_directory_is_not_ignored_under_consuls_name() {
     let site = Site::new();
     site.link("missing", "volume");
     site.write("broken/acl.hcl", "acl {");
-    site.write("valid/acl.hcl", "acl { enabled = true }");
+    site.write("valid/acl.hcl", r#"acl { enabled = true down_policy = "allow" }"#);
     site.write("valid/server.json", "{}");
     for (dir, flags, expected) in [
         ("missing", "-data-dir=d", "no such file"),
         ("missing", "-dev", "no such file"),
         ("broken", "-data-dir=d", "missing '}'"),
-        ("valid", "-dev -config-file=valid/server.json", "migrate acls"),
+        ("valid", "-dev -config-file=valid/server.json", "down_policy"),
     ] {
         let error =
             site.run(&format!("CONSUL_CONFIG_DIR={dir} consul agent -check-config {flags}")).unwrap_err();

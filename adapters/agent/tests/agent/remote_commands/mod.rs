@@ -91,7 +91,8 @@ fn client_commands() -> BTreeSet<String> {
     let help = Shell::new(&[]).run("help").unwrap();
     let rows = help.lines().filter_map(|line| line.strip_prefix("    ")).filter(|row| !row.starts_with(' '));
     let names = rows.filter_map(|row| row.split("  ").next()).filter(|name| !LOCAL.contains(name));
-    let names: BTreeSet<String> = names.map(str::to_owned).collect();
+    let names: BTreeSet<String> =
+        names.map(|name| if name == "acl" { "acl token list" } else { name }.to_owned()).collect();
     assert!(names.len() > 40, "{help}");
     names
 }
@@ -198,6 +199,7 @@ fn every_client_command_works_over_https_with_a_token() {
         run(&format!("session {verb} {}", session.trim()), "");
     }
     run("deregister web", "");
+    run("acl token list", "global-management");
     watch.wait_for("+ app/a 1", 1);
     // "v2", as Serf prints it.
     monitor.wait_for("Payload: []byte{0x76, 0x32}", 1);
@@ -214,7 +216,11 @@ fn every_client_command_works_over_https_with_a_token() {
     assert!(status == Some(1) && printed.contains("Remote side ended the monitor!"), "{printed}");
 
     // `migrate` also needs Consul. The test in `migration/` runs it over HTTPS with a token.
-    for command in client_commands().iter().filter(|name| !name.starts_with("migrate ")) {
+    // `login` and `logout` need an auth method, and connect in the same way as `acl`.
+    for command in client_commands()
+        .iter()
+        .filter(|name| !["migrate ", "login", "logout"].iter().any(|it| name.starts_with(it)))
+    {
         let was_run = lines.iter().any(|line| format!("{line} ").starts_with(&format!("{command} ")));
         assert!(was_run, "add `{command}` to this test");
     }

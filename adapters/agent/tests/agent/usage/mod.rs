@@ -64,7 +64,6 @@ fn the_advice_names_the_equivalent() {
         ("snapshot save backup.snap", "tidings backup FILE"),
         ("snapshot inspect backup.snap", "tidings restore -check FILE"),
         ("catalog services", "tidings services"),
-        ("acl token create", "tidings token create NAME"),
         ("validate /etc/consul.d", "tidings agent -check-config -config-dir=DIR"),
         ("keyring -list", "tidings keys -list"),
         ("services register -name=web", "tidings register -name=NAME"),

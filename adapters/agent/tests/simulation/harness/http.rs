@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::HeaderMap;
 use serde_json::Value;
+use tidings_agent_access::{Credentials, Identity, Proof};
 use tidings_agent_runtime::task;
 use tidings_agent_web::params::Params;
 use tidings_agent_web::{Api, Body, Request, Response};
@@ -96,6 +97,12 @@ impl Shared {
         let ((path, query), (sender, pending)) =
             (target.split_once('?').unwrap_or((target, "")), oneshot::channel());
         let request = Request {
+            credentials: Credentials {
+                identity: Params::parse(query)
+                    .get("token")
+                    .map_or(Identity::Anonymous, |it| Identity::Proof(Proof::of(it))),
+                from: None,
+            },
             as_metrics: query == "format=prometheus",
             ..Request::of_agent(method.parse().unwrap(), path.to_owned())
         };

@@ -30,6 +30,8 @@ pub(crate) struct World {
     pub(super) sim: turmoil::Sim<'static>,
     pub(crate) shared: Shared,
     pub(crate) hosts: Vec<Host>,
+    /// The settings of every host, unless it overrides them.
+    pub(crate) defaults: Value,
     /// The process in which all clients run. It reaches every agent, whatever partitions there are between them.
     pub(crate) clients: Arc<Process>,
     /// The host, level and text of each log line.
@@ -83,6 +85,7 @@ impl World {
             sim,
             shared,
             hosts: Vec::new(),
+            defaults: json!({}),
             clients,
             log: Vec::new(),
             dir,
@@ -147,7 +150,9 @@ impl World {
             "node_name": host.name, "bind": bind, "data_dir": lock(&host.disk).dir, "retry_join": seeds,
             "retry_interval": "1s", "rpc_addr": "off", "http_addr": "127.0.0.1:8500",
         });
-        config.as_object_mut().unwrap().extend(host.config.as_object().unwrap().clone());
+        for settings in [&self.defaults, &host.config] {
+            config.as_object_mut().unwrap().extend(settings.as_object().unwrap().clone());
+        }
         let write = |flag: &str, config: &Value| {
             let file = self.dir.path().join(format!("{index}{flag}.json"));
             fs::write(&file, config.to_string()).unwrap();

@@ -32,6 +32,7 @@ struct Hold {
 
 #[derive(Debug, Default)]
 pub(super) struct Record {
+    pub(super) tokens: super::tokens::History,
     /// The hosts that clients call. They stop when there is none.
     pub(super) agents: Vec<usize>,
     histories: Vec<Vec<Call>>,

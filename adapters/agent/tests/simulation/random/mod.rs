@@ -6,6 +6,7 @@ mod operations;
 pub(super) mod progress;
 mod rollbacks;
 mod scenarios;
+mod tokens;
 
 use std::hash::{Hash as _, Hasher as _};
 use std::sync::{Arc, Mutex};
@@ -45,8 +46,13 @@ struct Run {
 /// Runs one seed. An error starts with the name of the check that has failed.
 fn run(seed: u64, voters: u8, bug: Option<Bug>) -> Result<Summary, String> {
     let mut world = replicas(seed, usize::from(voters) + 1, voters, bug);
-    if seed.is_multiple_of(3) {
+    let has_acls = seed % 2 == 1;
+    if has_acls || seed.is_multiple_of(3) {
         world.hosts.iter_mut().for_each(|host| host.config["store_key"] = STORE_KEY.into());
+    }
+    if has_acls {
+        let access = json!({"api": true, "token": {"anonymous": {"policies": ["global-management"]}}});
+        world.defaults = json!({"access": access, "encrypt_key": crate::acls::GOSSIP_KEY});
     }
     ["a", "b"].into_iter().for_each(|name| _ = world.add(name, json!({})));
     single_store(&world, 0);
@@ -66,6 +72,10 @@ impl Run {
     fn perform(&mut self) -> Result<Summary, String> {
         let mut clients: Vec<_> = (0..4).map(|_| self.start_client(Client::use_keys)).collect();
         clients.extend((0..2).map(|_| self.start_client(Client::contend)));
+        let has_acls = !self.world.defaults["access"].is_null();
+        if has_acls {
+            clients.extend([self.start_client(tokens::issue), self.start_client(tokens::probe)]);
+        }
         if self.rng.chance(0.3) {
             operations::convert(self)?;
         }
@@ -99,6 +109,9 @@ impl Run {
             self.world.wait(2 * clients::TIMEOUT, client).ok_or("a client has failed")?;
         }
         let summary = self.check()?;
+        if has_acls {
+            lock(&self.record).tokens.check()?;
+        }
         // It comes last, because it can lose writes that the clients have seen.
         if self.rng.chance(0.4) {
             rollbacks::roll_back_majority(self)?;
@@ -242,7 +255,7 @@ fn five_voters_survive_random_faults() {
 #[test]
 fn a_seed_gives_the_same_result_in_two_processes() {
     const CHILD: &str = "TIDINGS_PRINT_DIGEST";
-    let digest = format!("digest: {:016x}", run(6, 3, None).unwrap().digest);
+    let digest = format!("digest: {:016x}", run(7, 3, None).unwrap().digest);
     if std::env::var_os(CHILD).is_some() {
         return println!("{digest}");
     }

@@ -101,3 +101,39 @@ fn the_page_makes_no_claim_about_what_is_hidden() {
     browser.wait_for(".tile", "last: deploy");
     assert_eq!(browser.errors(), [Value::Null; 0]);
 }
+
+#[test]
+fn tokens_are_created_and_revoked() {
+    let Some(browser) = Browser::open() else { return };
+    let (dir, mut config) = (tempfile::tempdir().unwrap(), config::<&str>(&[]));
+    config["access"]["api"] = true.into();
+    std::fs::write(dir.path().join("a.json"), config.to_string()).unwrap();
+    let (_agent, addr) = agent(dir.path(), "alpha", &["-config-file=a.json", "-store", "-data-dir=data"]);
+    browser.load(&format!("http://{addr}/ui/#/acls/policies"));
+    browser.wait_for(".failure", "lacks acl:read");
+    browser.press("Sign in");
+    browser.write("[name=token]", &secret("operator"));
+    browser.press("Continue");
+    browser.wait_for("tbody", "global-management");
+    browser.press("New policy");
+    browser.write("[name=Name]", "ci");
+    browser.write("[name=Rules]", r#"key "a" { policy = "write" }"#);
+    browser.press("Create");
+    browser.wait_for("tbody button", "Delete");
+
+    browser.go("#/acls");
+    browser.wait_for("tbody", "in files");
+    browser.press("New token");
+    browser.write("[name=Description]", "<b>deploy</b>");
+    browser.write("[name=Policies]", "ci, typo");
+    browser.press("Create");
+    browser.wait_for(".failure", "No such ACL policy");
+    browser.write("[name=Policies]", "ci");
+    browser.press("Create");
+    browser.wait_for("tbody", "<b>deploy</b>");
+    let path = format!("/v1/kv/a?token={}", browser.texts(".secret code").concat().trim());
+    assert_eq!(request(addr, "PUT", &path, "").status, 200);
+    browser.press("Revoke");
+    browser.wait_until("tbody button", "no button", <[String]>::is_empty);
+    assert_eq!(request(addr, "PUT", &path, "").status, 403);
+}

@@ -6,7 +6,7 @@ use tidings_agent_access::{Caller, Need, Resource};
 use tidings_agent_catalog::decode::{DecodeError, Fields};
 use tidings_agent_runtime::log::Log;
 use tidings_agent_runtime::threads::bulk;
-use tidings_agent_web::access::Access;
+use tidings_agent_web::access::{Access, load_token};
 use tidings_agent_web::{Api, Body, Head, Request, Response};
 
 use super::app::App;
@@ -36,6 +36,10 @@ impl Api for Blued {
         self.0.control.log()
     }
 
+    async fn prepare(&self, head: &Head<'_>) {
+        load_token(self.0.control.gate(), head).await;
+    }
+
     fn refusal(&self, head: &Head<'_>) -> Option<Response> {
         // Without a token it is served on the loopback only, or was opened to all.
         let (access, gate) =
@@ -48,7 +52,7 @@ impl Api for Blued {
         let Some(call) = call(method, path) else {
             return Response::error(StatusCode::NOT_FOUND, "404 page not found");
         };
-        let caller = self.0.control.gate().identify(*credentials);
+        let caller = self.0.control.gate().authenticate(*credentials).await;
         let answer = Response::from(serve(self, &caller, call, body).await);
         let (is_change, status) = (call == Call::Register, answer.status.as_u16());
         caller.record(format_args!("{method} {path}"), format_args!(" (apps)"), is_change, &status);

@@ -9,9 +9,9 @@ use chrono::SecondsFormat;
 use http::{Method, StatusCode};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use tidings_agent_access::{
-    ANONYMOUS, Caller, Denied, GLOBAL_MANAGEMENT, Level, Resource, Rule, Token, Tokens, rules, sha256,
-};
+use tidings_agent_access::{Caller, Denied, Level, Resource, Rule, Token, Tokens, rules, sha256};
+use tidings_agent_acl::files::id;
+use tidings_agent_acl::model::{Kind, NEVER};
 use tidings_agent_catalog::decode::{self, Fields};
 use tidings_agent_catalog::registration::RegistrationError;
 use tidings_agent_store::tenancy;
@@ -22,8 +22,6 @@ use tidings_agent_web::response::{Body, Response};
 
 use super::api::ConsulApi;
 
-/// Go's zero time.
-const NEVER: &str = "0001-01-01T00:00:00Z";
 /// Questions in one request to `authorize`, as in Consul.
 const QUESTIONS_MAX: usize = 64;
 
@@ -36,16 +34,16 @@ fn tokens(api: &ConsulApi) -> Result<Arc<Tokens>, Response> {
 
 fn in_configuration() -> Response {
     let message = "ACLs are defined in configuration files and cannot be changed through the API: run `tidings token \
-         create` to generate a token entry";
+         create` to generate a token entry, or set api = true in 'access'";
     Response::error(StatusCode::NOT_IMPLEMENTED, message)
 }
 
 /// Explains that nobody can log in. The status is that of any other ACL write by this client, and the body starts with the
 /// words that Consul's clients look for.
 fn reject_login(api: &ConsulApi, caller: &Caller) -> Response {
-    let advice = "Tidings does not offer auth methods or workload identities. Use a static token from `tidings token \
-        create` instead. For Nomad, set CONSUL_HTTP_TOKEN in the Nomad client's environment, and do not configure \
-        workload identities for Consul";
+    let advice = "without api = true in 'access', there are no auth methods or workload identities. Use a static token \
+        from `tidings token create`. For Nomad, set CONSUL_HTTP_TOKEN in the Nomad client's environment, and do not \
+        configure workload identities for Consul";
     if tokens(api).is_err() {
         Response::error(StatusCode::UNAUTHORIZED, format!("ACL support disabled: {advice}"))
     } else if caller.require(Level::Write, Resource::Acl, "").is_err() {
@@ -98,7 +96,7 @@ pub(super) async fn acl(api: &ConsulApi, request: &Request) -> Result<Response, 
             None => tokens
                 .policies
                 .iter()
-                .find(|(name, _)| self::id("policy", name) == id)
+                .find(|(name, _)| self::id(Kind::Policy, name) == id)
                 .map(|(name, rules)| policy_json(name, rules)),
         },
         _ => return Err(in_configuration()),
@@ -108,7 +106,7 @@ pub(super) async fn acl(api: &ConsulApi, request: &Request) -> Result<Response, 
 
 /// Whether a token passes the filters of the token list. No token has a role or an auth method.
 fn is_selected(token: &Token, params: &Params) -> bool {
-    let has_policy = |wanted: &str| token.spec.policies.iter().any(|name| id("policy", name) == wanted);
+    let has_policy = |wanted: &str| token.spec.policies.iter().any(|name| id(Kind::Policy, name) == wanted);
     let has_service = |wanted: &str| token.spec.services.iter().any(|name| name == wanted);
     params.non_empty("policy").is_none_or(has_policy)
         && params.non_empty("servicename").is_none_or(has_service)
@@ -119,6 +117,13 @@ fn is_selected(token: &Token, params: &Params) -> bool {
 pub(super) async fn agent_token(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     tokens(api)?;
     match (&request.method, &*request.argument) {
+        (&Method::PUT, _) if api.control.gate().has_api() => {
+            // Audit mode makes no exception, because the token would outlast it.
+            if !request.caller.may(Level::Write, Resource::Agent, api.name()) {
+                return Err(Denied::Lacks("setting an agent's token requires agent:write".to_owned()).into());
+            }
+            api.acls.set_agent_token(request).await
+        }
         (&Method::PUT, "agent" | "acl_agent_token" | "replication" | "acl_replication_token") => {
             Ok(Response::done())
         }
@@ -179,19 +184,6 @@ fn decide(token: &Token, question: Value) -> Result<Value, Response> {
     Ok(json!(Permission { resource: kind, segment: name, access, allow, rule }))
 }
 
-/// An ID in the form of a UUID. It follows from the name, so that it is the same at all agents.
-fn id(kind: &str, name: &str) -> String {
-    let number = match (kind, name) {
-        ("policy", GLOBAL_MANAGEMENT) => 1,
-        ("token", ANONYMOUS) => 2,
-        _ => sha256(&[kind.as_bytes(), name.as_bytes()])
-            .iter()
-            .fold(0, |n: u128, byte| n << 8 | u128::from(*byte)),
-    };
-    let hex = format!("{number:032x}");
-    [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-")
-}
-
 /// A token or a policy, with the fields by which clients notice changes.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
@@ -219,6 +211,8 @@ pub struct TokenInfo {
     #[serde(rename = "Description")]
     pub name: String,
     policies: Option<Vec<Link>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    roles: Vec<Link>,
     local: bool,
     create_time: String,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -251,7 +245,7 @@ enum Link {
 }
 
 impl TokenInfo {
-    /// Its policies, then its identities as `service:NAME` and `node:NAME`.
+    /// Its policies, then its identities and roles as `service:NAME`, `node:NAME` and `role:NAME`.
     pub fn grants(&self) -> Vec<String> {
         let links =
             self.policies.iter().flatten().chain(&self.service_identities).chain(&self.node_identities);
@@ -260,7 +254,7 @@ impl TokenInfo {
             Link::Service { service_name } => format!("service:{service_name}"),
             Link::Node { node_name, .. } => format!("node:{node_name}"),
         };
-        links.map(describe).collect()
+        links.map(describe).chain(self.roles.iter().map(|it| format!("role:{}", describe(it)))).collect()
     }
 }
 
@@ -268,11 +262,14 @@ fn token_json(api: &ConsulApi, token: &Token) -> Versioned<TokenInfo> {
     let (spec, datacenter) = (&token.spec, &api.registry.datacenter);
     let node = |name: &String| Link::Node { node_name: name.clone(), datacenter: datacenter.clone() };
     with_version(TokenInfo {
-        id: id("token", &spec.name),
+        id: id(Kind::Token, &spec.name),
         secret: "<hidden>".to_owned(),
         name: spec.name.clone(),
         policies: Some(
-            spec.policies.iter().map(|it| Link::Policy { id: id("policy", it), name: it.clone() }).collect(),
+            spec.policies
+                .iter()
+                .map(|it| Link::Policy { id: id(Kind::Policy, it), name: it.clone() })
+                .collect(),
         ),
         create_time: NEVER.to_owned(),
         service_identities: spec
@@ -288,7 +285,7 @@ fn token_json(api: &ConsulApi, token: &Token) -> Versioned<TokenInfo> {
 
 fn policy_json(name: &str, all: &[Rule]) -> Value {
     let policy =
-        json!({ "ID": id("policy", name), "Name": name, "Description": "", "Rules": rules::render(all) });
+        json!({ "ID": id(Kind::Policy, name), "Name": name, "Description": "", "Rules": rules::render(all) });
     json!(with_version(policy))
 }
 

@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Mutex};
 
+use tidings_agent_acl::Acls;
 use tidings_agent_catalog::LiveCatalog;
 use tidings_agent_config::{HttpConfig, RegistryConfig};
 use tidings_agent_member::control::Control;
@@ -36,6 +37,7 @@ pub struct ConsulApi {
     pub(super) entry_cache: EntryCache,
     pub(super) lookups: Arc<Lookups>,
     pub(super) store: Arc<StoreService>,
+    pub(super) acls: Arc<Acls>,
     pub(super) federation: Federation,
     pub(super) traffic: Traffic,
     pub(super) process: Process,

@@ -10,8 +10,8 @@ use tidings_agent_runtime::threads::bulk;
 use tidings_agent_runtime::util::mutex::lock;
 use tidings_agent_runtime::util::quote::Quoted;
 use tidings_agent_store::api::kv;
-use tidings_agent_store::request::{KEYS, SNAPSHOT};
-use tidings_agent_web::access::{Access, credentials, is_cross_origin};
+use tidings_agent_store::request::{ACL, KEYS, SNAPSHOT};
+use tidings_agent_web::access::{Access, credentials, is_cross_origin, load_token};
 use tidings_agent_web::audit;
 use tidings_agent_web::params::{self, BlockingQuery, Since};
 use tidings_agent_web::paths::{cleaned, moved, not_allowed};
@@ -79,6 +79,14 @@ impl ConsulApi {
 impl Api for ConsulApi {
     fn log(&self) -> &Log {
         self.control.log()
+    }
+
+    async fn prepare(&self, head: &Head<'_>) {
+        let gate = self.control.gate();
+        load_token(gate, head).await;
+        if head.path == SNAPSHOT {
+            gate.load(gate.or_default_token(credentials(head)).identity).await;
+        }
     }
 
     fn refusal(&self, head: &Head<'_>) -> Option<Response> {
@@ -168,6 +176,32 @@ pub(super) async fn answer(api: &ConsulApi, mut request: Request) -> Response {
     if request.forwarded_by.is_none() && request.params.has(TRANSLATE) {
         request.params = request.params.without(&[TRANSLATE]);
     }
+    let gate = api.control.gate();
+    if gate.has_api() && endpoint.need != Need::Nothing {
+        gate.load(request.credentials.identity).await;
+        if request.method == Method::GET && matches!(request.params.waiting(), Ok(Some(_))) {
+            return Box::pin(serve_until_token_changes(api, endpoint, request)).await;
+        }
+    }
+    route(api, endpoint, &mut request).await
+}
+
+/// Ends a blocking query as soon as its token changes, with the response that the client may see then.
+async fn serve_until_token_changes(api: &ConsulApi, endpoint: &Endpoint, mut request: Request) -> Response {
+    let gate = api.control.gate();
+    let caller = gate.identify(request.credentials);
+    tokio::select! {
+        biased;
+        () = caller.changed() => {}
+        response = route(api, endpoint, &mut request) => return response,
+    }
+    request.params = request.params.without(&["index", "wait", "hash"]);
+    gate.load(request.credentials.identity).await;
+    route(api, endpoint, &mut request).await
+}
+
+/// Passes a request to whoever authorizes it.
+async fn route(api: &ConsulApi, endpoint: &Endpoint, request: &mut Request) -> Response {
     if !endpoint.ignores_dc
         && let Some(datacenter) = remote_dc::target(api, &request.params)
     {
@@ -175,21 +209,24 @@ pub(super) async fn answer(api: &ConsulApi, mut request: Request) -> Response {
         return Box::pin(serve_remote(api, endpoint, request, &datacenter)).await.into();
     }
     if endpoint.stored {
-        return (endpoint.handler)(api, &request).await;
+        return (endpoint.handler)(api, request).await;
     }
-    if store::asks_store_host(&request)
-        && let Some(answer) = Box::pin(api.store.ask_about_acls(&request)).await
+    if store::asks_store_host(request)
+        && let Some(answer) = Box::pin(api.store.ask_about_acls(request)).await
     {
         return answer;
     }
-    authorize_and_serve(api, endpoint, &mut request).await
+    if request.path.starts_with(ACL) && Box::pin(api.acls.serves(request)).await {
+        return Box::pin(api.acls.serve(request)).await.into();
+    }
+    authorize_and_serve(api, endpoint, request).await
 }
 
 /// Serves a request for a remote datacenter in the way that its route names.
 async fn serve_remote(
     api: &ConsulApi,
     endpoint: &Endpoint,
-    request: Request,
+    request: &Request,
     datacenter: &str,
 ) -> Result<Response, Response> {
     api.catalog.check_ready().await?;
@@ -197,14 +234,14 @@ async fn serve_remote(
     if !api.federation.knows(datacenter) {
         return Err(remote_dc::no_path(api, datacenter));
     }
-    match endpoint.crossing_of(&request) {
-        Some(Crossing::Copied(_)) if execution::is_execution(&request) => {
-            execution::execute_remotely(api, &request, datacenter).await
+    match endpoint.crossing_of(request) {
+        Some(Crossing::Copied(_)) if execution::is_execution(request) => {
+            execution::execute_remotely(api, request, datacenter).await
         }
-        Some(Crossing::Copied(_)) => remote_dc::copied(api, &request, datacenter).await,
-        Some(Crossing::Passed) => remote_dc::passed(api, &request, datacenter).await,
+        Some(Crossing::Copied(_)) => remote_dc::copied(api, request, datacenter).await,
+        Some(Crossing::Passed) => remote_dc::passed(api, request, datacenter).await,
         None => {
-            let member = remote_dc::member_of(api, &request, datacenter).await;
+            let member = remote_dc::member_of(api, request, datacenter).await;
             Err(remote_dc::local_only_error(
                 &format!("{} {}", request.method, Quoted(&request.path)),
                 datacenter,

@@ -69,13 +69,20 @@ async fn outcome(api: &ConsulApi, from: &str, fetch: Fetch) -> Outcome {
             let mut changed = watch.map(|watch| api.catalog.watch(watch));
             request.params = request.params.without(&["index", "wait", "hash"]);
             loop {
+                let caller = api.control.gate().authenticate(request.credentials).await;
                 match copy(api, request.clone()).await {
                     Outcome::Answer(body) if fetch.mode == Mode::Change(digest(&body)) => {}
                     outcome => return outcome,
                 }
-                match &mut changed {
-                    Some(changed) => drop(timeout(interval, changed.changed()).await),
-                    None => sleep(interval).await,
+                let catalog_changed = async {
+                    match &mut changed {
+                        Some(changed) => drop(timeout(interval, changed.changed()).await),
+                        None => sleep(interval).await,
+                    }
+                };
+                task::select! {
+                    () = catalog_changed => {}
+                    () = caller.changed() => {}
                 }
             }
         }

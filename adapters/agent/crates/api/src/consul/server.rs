@@ -5,6 +5,8 @@ use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use tidings_agent_acl::Acls;
+use tidings_agent_acl::agent_tokens::Overrides;
 use tidings_agent_catalog::LiveCatalog;
 use tidings_agent_config::{HttpConfig, RegistryConfig, StoreConfig};
 use tidings_agent_member::control::Control;
@@ -56,6 +58,7 @@ fn read_tls_files(config: &HttpConfig) -> Result<Option<Loaded>, CertificateErro
 #[derive(Default)]
 pub struct Bound {
     pub sockets: Vec<BoundEndpoint>,
+    pub agent_tokens: Overrides,
     pub certificates: Option<Arc<Certificates>>,
 }
 
@@ -86,7 +89,7 @@ impl Bound {
             reload: operator.process.reloads.clone(),
             store,
         };
-        Server::start_with(self.sockets, setup, members, Some(operator.clone()), lookups)
+        Server::start_with(self.sockets, setup, members, Some(operator.clone()), lookups, self.agent_tokens)
     }
 }
 
@@ -190,7 +193,8 @@ impl Server {
             setup.queries.clone(),
         );
         let socket = BoundEndpoint::new(Endpoint::Http(listener.local_addr()?), Listener::Tcp(listener))?;
-        let mut server = Server::start_with(vec![socket], setup, members, None, Arc::new(lookups));
+        let mut server =
+            Server::start_with(vec![socket], setup, members, None, Arc::new(lookups), Overrides::default());
         server.tasks.push(task::spawn(tracking));
         Ok(server)
     }
@@ -202,6 +206,7 @@ impl Server {
         members: MemberRequests,
         operator: Option<Operator>,
         lookups: Arc<Lookups>,
+        agent_tokens: Overrides,
     ) -> Server {
         let Setup {
             config,
@@ -229,13 +234,21 @@ impl Server {
         let context = Context {
             catalog: directory.clone(),
             gate: control.gate().clone(),
+            tracker: control.store().clone(),
             log: control.log().clone(),
             datacenter: registry.datacenter.clone(),
             snapshots: Snapshots::default(),
         };
         let is_shared = registry.store.as_ref().is_some_and(StoreConfig::is_on_disk)
             || control.store().shares_dev_store();
-        let store = StoreService::new(context, store.0, is_shared, control.store().clone(), &members.bounds);
+        let store = Arc::new(StoreService::new(context, store.0, is_shared, &members.bounds));
+        let acls = Arc::new(Acls::new(
+            Arc::clone(&store),
+            &registry.access,
+            agent_tokens,
+            registry.data_dir.clone(),
+        ));
+        tasks.push(task::spawn(Arc::clone(&acls).run()));
         let api = Arc::new(ConsulApi {
             reloaded_rules: config.rules.clone().into(),
             config,
@@ -249,7 +262,8 @@ impl Server {
             latest_overview: LatestResponse::default(),
             cache: Cache::default(),
             entry_cache: EntryCache::default(),
-            store: Arc::new(store),
+            store,
+            acls,
             federation: lookups.federation.clone(),
             lookups,
             traffic: Traffic::default(),
@@ -274,6 +288,11 @@ impl Server {
         let addr = listeners.actual().first().and_then(Endpoint::tcp_addr).unwrap_or(listen::NOWHERE);
         let (listeners, watches) = (AssertUnwindSafe(listeners), AssertUnwindSafe(watches));
         Server { addr, listeners, is_all_tls, watches, tasks, process, certificates }
+    }
+
+    #[doc(hidden)]
+    pub fn acls(&self) -> &Acls {
+        &self.listeners.api().acls
     }
 
     #[doc(hidden)]

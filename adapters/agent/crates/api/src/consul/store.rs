@@ -1,15 +1,16 @@
 //! Passes requests for keys, sessions, transactions and backups to the store.
 
-use tidings_agent_access::{Caller, Level, Need, Resource};
+use tidings_agent_access::{Caller, Denied, Level, Need, Resource};
+use tidings_agent_acl::Acls;
 use tidings_agent_runtime::task::boxed;
 use tidings_agent_store::api::audited;
-use tidings_agent_store::request::{KEYS, QUERIES, StoreRequest, Subject};
+use tidings_agent_store::request::{KEYS, QUERIES, SNAPSHOT, StoreRequest, Subject};
 use tidings_agent_store::serve::Extension;
 use tidings_agent_store::transaction::Transaction;
 use tidings_agent_store::{ApiError, StoreBackend, StoreError};
 use tidings_agent_web::paths::moved;
 use tidings_agent_web::request::Request;
-use tidings_agent_web::response::Response;
+use tidings_agent_web::response::{Body, Response};
 use tidings_replica::BoxFuture;
 
 use super::api::ConsulApi;
@@ -18,6 +19,25 @@ use super::dispatch;
 use super::query::{self, replication};
 
 pub(super) async fn call(api: &ConsulApi, http: &Request) -> Result<Response, ApiError> {
+    let gate = api.control.gate();
+    if gate.hash_in_store(http.credentials.identity).is_none() {
+        return call_store(api, http).await;
+    }
+    // Unknown secrets must not reach the store, and a revoked token must not find a leader that still accepts it.
+    let caller = gate.identify(http.credentials);
+    if let Err(denied) = caller.check(Need::InHandler, "") {
+        return audited(api.name(), &caller, http, Err(denied.into()));
+    }
+    let response = call_store(api, http).await?;
+    match (caller.accessor_id(), &response.body) {
+        (Some(id), Body::Text(text)) if *text == Denied::Unknown.to_string() => gate.cache().revoke(id),
+        _ if http.path == SNAPSHOT && response.status.is_success() => boxed(api.acls.catch_up()).await,
+        _ => {}
+    }
+    Ok(response)
+}
+
+async fn call_store(api: &ConsulApi, http: &Request) -> Result<Response, ApiError> {
     let request = StoreRequest::of_client(http);
     match &request.subject {
         Subject::CatalogTransaction(transaction) => {
@@ -82,11 +102,18 @@ pub(super) fn asks_store_host(request: &Request) -> bool {
 /// Serves the forwarded requests that need more than the store.
 impl Extension for ConsulApi {
     fn accepts(&self, request: &Request) -> bool {
-        request.path == QUERIES || replication::is_change(request) || asks_store_host(request)
+        request.path == QUERIES
+            || replication::is_change(request)
+            || asks_store_host(request)
+            || Acls::accepts(request)
     }
 
     fn validate(&self, request: &mut Request) -> Result<(), Response> {
-        if request.path == QUERIES { Ok(()) } else { dispatch::resolve(self, request).map(drop) }
+        if request.path == QUERIES || Acls::is_for_members(request) {
+            Ok(())
+        } else {
+            dispatch::resolve(self, request).map(drop)
+        }
     }
 
     fn execute<'a>(
@@ -96,6 +123,12 @@ impl Extension for ConsulApi {
     ) -> BoxFuture<'a, Result<Response, ApiError>> {
         Box::pin(async move {
             let mut http = request.http.into_owned();
+            if Acls::accepts(&http) && !asks_store_host(&http) {
+                return boxed(self.acls.execute(backend, &http)).await;
+            }
+            if http.path != QUERIES {
+                backend.load_token(self.control.gate(), http.credentials.identity).await;
+            }
             if let Subject::CatalogTransaction(transaction) = &request.subject {
                 return catalog_transaction(self, &http, transaction).await;
             }

@@ -28,6 +28,7 @@ pub(crate) async fn add(
     operator: Operator,
     handler: Map<String, Value>,
 ) -> Result<HandlerList, OperationError> {
+    operator.caller.require_verified()?;
     let (filter, spec) = HandlerSpec::from_object(handler).map_err(OperationError::Invalid)?;
     let handlers =
         operator.handlers.add(filter.as_deref().unwrap_or("*"), &spec).map_err(OperationError::Failed)?;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tidings_agent_access::{Need, Resource};
+use tidings_agent_access::{Caller, Need, Resource};
 use tidings_agent_config::handlers::filter::EventFilter;
 use tidings_agent_runtime::log::{Level, Line, Subscription};
 use tidings_agent_runtime::task;
@@ -42,7 +42,9 @@ pub(super) async fn stream(operator: Operator, request: Stream) -> Result<Lines,
     let mut events = operator.hub.subscribe(filters, CLIENT.to_owned());
     let (sender, lines) = mpsc::channel(LINES_WAITING);
     task::spawn(async move {
-        while let Some(Some(event)) = unless_closed(&sender, events.recv()).await {
+        while let Some(Some(event)) =
+            unless_closed(&sender, caller.loses(authorize::require_stream), events.recv()).await
+        {
             if !caller.keeps(authorize::require_stream) {
                 return;
             }
@@ -70,6 +72,7 @@ pub(super) async fn monitor(operator: Operator, request: Monitor) -> Result<Line
     let Subscription { backlog, mut live } = operator.control.log().subscribe(level, CLIENT.to_owned());
     let (sender, lines) = mpsc::channel(LINES_WAITING);
     let mut caller = operator.caller;
+    let may_monitor = |caller: &Caller| caller.check(Need::Read(Resource::Agent), "");
     let render = |it: Line| line(json!({"log": &*it.text}));
     task::spawn(async move {
         for it in backlog {
@@ -77,8 +80,8 @@ pub(super) async fn monitor(operator: Operator, request: Monitor) -> Result<Line
                 return;
             }
         }
-        while let Some(Some(it)) = unless_closed(&sender, live.recv()).await {
-            let is_allowed = caller.keeps(|caller| caller.check(Need::Read(Resource::Agent), ""));
+        while let Some(Some(it)) = unless_closed(&sender, caller.loses(may_monitor), live.recv()).await {
+            let is_allowed = caller.keeps(may_monitor);
             if !is_allowed || sender.send(render(it)).await.is_err() {
                 return;
             }
@@ -110,7 +113,7 @@ pub(super) async fn query(operator: Operator, request: Query) -> Result<Lines, O
     };
     let params = QueryParams {
         payload: payload::read(request.payload, &request.payload_base64)?,
-        name: request.name,
+        name: request.name.clone(),
         nodes: request.filter_nodes,
         tags: request.filter_tags.into_iter().collect(),
         ack: request.request_ack,
@@ -120,7 +123,9 @@ pub(super) async fn query(operator: Operator, request: Query) -> Result<Lines, O
     let mut answers = operator.control.query(params).await?;
     let (sender, lines) = mpsc::channel(LINES_WAITING);
     task::spawn(async move {
-        while let Some(Some(item)) = unless_closed(&sender, answers.next()).await {
+        let mut caller = operator.caller;
+        let may_query = |caller: &Caller| authorize::require_query(caller, &request.name);
+        while let Some(Some(item)) = unless_closed(&sender, caller.loses(may_query), answers.next()).await {
             if let Some(record) = answer_record(item)
                 && sender.send(line(record)).await.is_err()
             {
@@ -131,11 +136,16 @@ pub(super) async fn query(operator: Operator, request: Query) -> Result<Lines, O
     Ok(lines)
 }
 
-/// Awaits `next`; `None`: the client has disconnected.
-async fn unless_closed<T>(sender: &mpsc::Sender<Bytes>, next: impl Future<Output = T>) -> Option<T> {
+/// Awaits `next`; `None`: the client has disconnected, or has lost its permission.
+async fn unless_closed<T>(
+    sender: &mpsc::Sender<Bytes>,
+    denied: impl Future<Output = ()>,
+    next: impl Future<Output = T>,
+) -> Option<T> {
     task::select! {
         next = next => Some(next),
         () = sender.closed() => None,
+        () = denied => None,
     }
 }
 

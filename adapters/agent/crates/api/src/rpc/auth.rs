@@ -35,7 +35,7 @@ pub(super) enum Admission {
     Token,
 }
 
-/// A key that was neither in effect nor a token, after it was looked up in the configuration files.
+/// A key that was not in effect, after it was looked up in the store and the configuration files.
 pub(super) struct CheckedKey {
     key: String,
     is_configured: bool,
@@ -98,17 +98,17 @@ impl Connection<'_> {
                 self.admit(Admission::Key(key), Identity::Host);
             }
             self.respond(seq, "");
-        } else if self.shared.control.gate().is_valid(identity) {
-            self.admit(Admission::Token, identity);
-            self.respond(seq, "");
-        } else if let Some(configured) = self.shared.configured_key.get().filter(|_| !key.is_empty()).cloned()
-        {
+        } else {
+            let gate = self.shared.control.gate().clone();
+            let configured = self.shared.configured_key.get().filter(|_| !key.is_empty()).cloned();
             self.later(seq, async move {
-                let is_configured = timeout(READ_TIMEOUT, configured.is(&key)).await.unwrap_or(false);
+                gate.load(identity).await;
+                let is_configured = match configured.filter(|_| !gate.is_valid(identity)) {
+                    Some(configured) => timeout(READ_TIMEOUT, configured.is(&key)).await.unwrap_or(false),
+                    None => false,
+                };
                 Done { auth: Some(CheckedKey { key, is_configured }), ..Done::default() }
             });
-        } else {
-            self.finish_auth(seq, CheckedKey { key, is_configured: false });
         }
     }
 
@@ -120,13 +120,19 @@ impl Connection<'_> {
             return self.respond(seq, "");
         }
         let gate = self.shared.control.gate();
-        let caller =
-            gate.identify(Credentials { identity: Identity::Proof(Proof::of(&key)), ..self.credentials });
+        let identity = Identity::Proof(Proof::of(&key));
+        let caller = gate.identify(Credentials { identity, ..self.credentials });
+        if caller.token().is_some() {
+            self.admit(Admission::Token, identity);
+            return self.respond(seq, "");
+        }
         if gate.mode() == Mode::Enforced {
             authorize::record(&caller, "auth", "", false);
         }
         match caller.check(Need::InHandler, "") {
-            Err(denied @ Denied::Guessing) => self.respond(seq, &denied.to_string()),
+            Err(denied @ (Denied::Guessing | Denied::Unavailable(_))) => {
+                self.respond(seq, &denied.to_string())
+            }
             _ => self.respond(seq, error_text::INVALID_AUTHENTICATION_TOKEN),
         }
     }

@@ -97,6 +97,13 @@ impl Connection<'_> {
         if is_revoked { Err(Denied::Unknown) } else { Ok(()) }
     }
 
+    /// Closes a connection with streams if its token was revoked. Any other change applies to the next record.
+    pub(super) fn on_token_change(&mut self) -> Result<(), Close> {
+        self.caller = self.shared.control.gate().identify(self.credentials);
+        let valid = self.caller.check(InHandler, "").and_then(|()| self.check_token());
+        valid.map_err(|denied| self.close_on(format_args!("closing a stream: {denied}")))
+    }
+
     /// What the client is shown of a record, under the rules in force now.
     ///
     /// # Errors

@@ -161,6 +161,9 @@ impl<'a> Connection<'a> {
             if !self.has_unsent() {
                 self.last_read = Instant::now();
             }
+            if matches!(self.admission, Admission::Token) && !self.inbox.is_empty() {
+                self.shared.control.gate().load(self.credentials.identity).await;
+            }
             self.follow_key();
             self.execute_requests();
             self.count()?;
@@ -229,6 +232,7 @@ impl<'a> Connection<'a> {
         let unsent = self.has_unsent();
         let room = self.has_room();
         let may_read = !self.ending && self.inbox.spare().len() < self.object_bytes_max + AHEAD_BYTES_MAX;
+        let has_streams = self.streams.len() > 0;
         let must_drain = unsent && self.ending;
         tokio::select! {
             result = socket.write(&self.out[self.sent..]), if unsent => {
@@ -246,6 +250,7 @@ impl<'a> Connection<'a> {
                     records::encode(seq, record, &mut self.queries, &mut self.out);
                 }
             }
+            () = self.caller.changed(), if has_streams => self.on_token_change()?,
             Ok(()) = self.key_changes.changed() => self.on_key_change(),
             text = passed(deadline) => {
                 self.shared.client_log.write(Level::Warn, format_args!("{text} {}", self.from));

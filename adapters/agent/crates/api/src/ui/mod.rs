@@ -34,6 +34,7 @@ const FILES: &[(&str, &str)] = files![
     "store.js",
     "timeline.js",
     "widgets.js",
+    "views/acls.js",
     "views/commands.js",
     "views/doctor.js",
     "views/editor.js",

@@ -18,6 +18,7 @@ use tidings_net::dial::DialError;
 use tidings_net::http::{Client, HttpError};
 
 use super::options::{CommonOptions, RESPONSE_MAX, Server};
+use crate::flags::Switch as _;
 use crate::format::Format;
 use crate::terminal::{Failure, Terminal};
 
@@ -98,6 +99,26 @@ impl HttpFlags {
 
     pub fn format(&self) -> Result<Format, Failure> {
         Format::parse(&self.format)
+    }
+}
+
+/// The connection flags of commands that follow Consul's.
+#[derive(Debug, Args)]
+pub struct ApiFlags {
+    #[command(flatten)]
+    common: CommonOptions,
+    #[command(flatten)]
+    datacenter: DatacenterFlag,
+    /// Accept a response that may be outdated
+    #[arg(long, switch = false)]
+    stale: bool,
+}
+
+impl ApiFlags {
+    pub fn client(&self, terminal: &Terminal<'_>) -> Result<HttpClient, Failure> {
+        let client =
+            HttpClient::new(self.common.client(self.common.server(terminal), RESPONSE_MAX, terminal)?);
+        Ok(client.in_datacenter(&self.datacenter).allowing_stale(self.stale))
     }
 }
 
@@ -344,7 +365,7 @@ impl HttpClient {
                 .into(),
         ));
         // It is printed at once, since the command may go on for ever.
-        if let Some(warning) = warning.filter(|_| reads) {
+        if let Some(warning) = warning.filter(|_| reads || path.starts_with("/v1/acl/")) {
             self.warned.call_once(|| _ = writeln!(std::io::stderr(), "Warning: {}", EscapedText(&warning)));
         }
         if let Some(age) = reply.headers.get(AGE).and_then(|value| value.to_str().ok()?.parse::<u64>().ok()) {

@@ -97,7 +97,8 @@ const ROWS: &[(&str, Type, Effect)] = &[
     ("unix_sockets.user unix_sockets.group", Text, Derived("remove it; a socket belongs to the agent's user and group")),
     ("acl.enabled acl.enable_token_persistence", Bool, ACLS),
     ("acl_datacenter acl.default_policy acl_default_policy acl.tokens.initial_management acl.tokens.master \
-      acl_master_token acl.tokens.dns", Text, ACLS),
+      acl_master_token acl.tokens.dns acl.tokens.agent_master acl.tokens.agent_recovery acl_agent_master_token \
+      acl.down_policy acl_down_policy", Text, ACLS),
     ("acl.tokens.default acl_token", Text, Derived("use `default_token`")),
     ("tls.https.cert_file tls.defaults.cert_file cert_file=cert-file", Text,
         Derived("use `http_cert_file`, with `https_addr` and `http_key_file`")),
@@ -130,12 +131,11 @@ const ROWS: &[(&str, Type, Effect)] = &[
     ("primary_datacenter primary_gateways=primary-gateway primary_gateways_interval", Any,
         Unused("there is no primary datacenter. To connect datacenters, set `wan_bind` on their gateways")),
     ("auto_reload_config=auto-reload-config", Bool, Unused("apply changes with `tidings reload` or SIGHUP")),
-    ("acl.tokens.agent acl.tokens.agent_master acl.tokens.agent_recovery acl.tokens.replication \
-      acl.tokens.config_file_service_registration acl.tokens.managed_service_provider acl.down_policy acl.policy_ttl \
-      acl.role_ttl acl.token_ttl acl.disabled_ttl acl.enable_token_replication \
-      acl.msp_disable_bootstrap acl_agent_token acl_agent_master_token acl_replication_token acl_down_policy acl_ttl \
+    ("acl.tokens.agent acl.tokens.replication acl.tokens.config_file_service_registration \
+      acl.tokens.managed_service_provider acl.policy_ttl acl.role_ttl acl.token_ttl acl.disabled_ttl \
+      acl.enable_token_replication acl.msp_disable_bootstrap acl_agent_token acl_replication_token acl_ttl \
       acl_enforce_version_8 enable_acl_replication", Any,
-        Unused("each agent reads all tokens from its own `access` block")),
+        Unused("agents need no tokens of their own, and learn of changes at once")),
     ("disable_host_node_id=disable-host-node-id", Bool, NO_EQUIVALENT),
     ("server_name tls_prefer_server_cipher_suites tls.https.verify_outgoing \
       tls.internal_rpc.tls_* auto_encrypt.dns_san \

@@ -225,6 +225,13 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
         "default_token" => Text(access.default_token),
             "Secret of the token that this agent uses for DNS queries, and for HTTP clients that send no token",
             reloadable();
+        "dns_token" => Text(access.dns_token), "Replaces `default_token` for DNS queries", reloadable();
+        "agent_recovery_token" => Text(access.recovery_token),
+            "Secret that grants `agent:write` on this agent and `node:read`, even without the store", reloadable();
+        "initial_management_token" => Text(access.initial_management_token),
+            "Secret of a new store's [first token](../docs/acl-api.md#turn-on-the-api)", reloadable();
+        "enable_token_persistence" => Bool(access.persists_tokens),
+            "Save the tokens from `acl set-agent-token` in the data directory", reloadable();
         "http_hosts" => Texts(access.hosts),
             "Additional hostnames whose web pages may send write requests without a token. To prevent DNS rebinding, \
              the agent otherwise accepts such requests only from pages at an IP address, `localhost` or the node's \

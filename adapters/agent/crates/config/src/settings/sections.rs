@@ -70,6 +70,10 @@ pub struct AccessSettings {
     pub(crate) blocks: Vec<Block>,
     #[doc(hidden)]
     pub default_token: String,
+    pub(crate) dns_token: String,
+    pub(crate) recovery_token: String,
+    pub(crate) initial_management_token: String,
+    pub(crate) persists_tokens: bool,
     /// `http_hosts`
     #[doc(hidden)]
     pub hosts: Vec<String>,
@@ -120,6 +124,11 @@ pub struct ConsulMode {
 pub(crate) struct SavedTokens {
     pub(crate) default: String,
     pub(crate) dns: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub(crate) agent_recovery: String,
+    /// The earlier name of `agent_recovery`.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub(crate) agent_master: String,
 }
 
 /// The `store_tls` settings. An empty text is not set.

@@ -1,6 +1,7 @@
 //! Puts the settings of access control in force, at the start and at a reload.
 
 use tidings_agent_access::{Gate, announce_rules};
+use tidings_agent_acl::agent_tokens::Overrides;
 use tidings_agent_config::{AccessConfig, AgentConfig, ConfigError, EncryptionConfig, Flags};
 use tidings_agent_member::control::Control;
 
@@ -8,7 +9,6 @@ use super::Agent;
 
 pub(super) fn install(gate: &Gate, access: &AccessConfig) {
     gate.set_hosts(access.hosts.clone());
-    gate.set_default_token(access.default_token);
     if let Some(tokens) = &access.tokens {
         gate.install(tokens.clone());
     }
@@ -24,7 +24,7 @@ pub(super) async fn announce(control: &Control) {
 }
 
 impl Agent {
-    /// Whether a reload may apply these settings.
+    /// Whether a reload may apply these settings. Returns the agent's own tokens.
     ///
     /// # Errors
     /// They would open the agent, or protect nothing.
@@ -33,10 +33,16 @@ impl Agent {
         access: &AccessConfig,
         encryption: &EncryptionConfig,
         config: &AgentConfig,
-    ) -> Result<(), ConfigError> {
+    ) -> Result<Overrides, ConfigError> {
+        if access.has_api() && self.parts.api().is_none() {
+            let reason =
+                "this agent serves neither HTTP nor DNS, so it needs a restart to turn on the ACL API";
+            return Err(ConfigError::Setting { key: "access", reason: reason.to_owned() });
+        }
         access.check_reload(self.control.gate().tokens().as_deref())?;
         let has_key = self.control.node().stats().await.is_ok_and(|stats| stats.encrypted);
-        access.check_gossip(has_key && encryption.verify_incoming || config.bind.ip().is_loopback())
+        access.check_gossip(has_key && encryption.verify_incoming || config.bind.ip().is_loopback())?;
+        Overrides::load(access, config.registry.data_dir.as_deref())
     }
 
     /// Lets `tidings reload` authenticate with a new `rpc_auth` key as soon as it is in the configuration files.
@@ -45,9 +51,12 @@ impl Agent {
     }
 
     /// Applies the reloaded ACLs and RPC key.
-    pub(super) async fn reload_access(&self, access: &AccessConfig, rpc_auth: &str) {
+    pub(super) async fn reload_access(&self, access: &AccessConfig, agent_tokens: Overrides, rpc_auth: &str) {
         let gate = self.control.gate();
         let before = gate.mode();
+        if let Some(api) = self.parts.api() {
+            api.acls().reload(access, agent_tokens).await;
+        }
         install(gate, access);
         if access.tokens.is_some() || !rpc_auth.is_empty() {
             self.server.set_key(rpc_auth);

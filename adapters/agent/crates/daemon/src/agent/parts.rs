@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
+use tidings_agent_acl::agent_tokens::Overrides;
 use tidings_agent_api::blued;
 use tidings_agent_api::consul::{self, MemberRequests};
 use tidings_agent_api::control_api::Operator;
@@ -57,6 +58,7 @@ pub(super) struct BoundParts {
     dns: Option<dns::Bound>,
     store: OpenStore,
     store_tls: Policy,
+    agent_tokens: Overrides,
     /// Taken by the agent's `Federation`.
     pub(super) gateway: Option<Gateway>,
     members: MemberRequests,
@@ -82,6 +84,7 @@ impl BoundParts {
             log.warn("store", format_args!("{}", TlsError::Own(problem)));
         }
         let data = registry.data_dir.as_deref().map(DataDir::open).transpose()?;
+        let agent_tokens = Overrides::load(&registry.access, registry.data_dir.as_deref())?;
         let http = registry.http.as_ref().map(|http| bind_http(http, config.rpc_socket_mode)).transpose()?;
         let rest = registry.rest.as_ref().map(|rest| blued::Bound::build(rest, core)).transpose();
         let rest = rest.map_err(StartError::listen(Interface::Rest))?;
@@ -122,6 +125,7 @@ impl BoundParts {
                 dns,
                 store,
                 store_tls,
+                agent_tokens,
                 gateway,
                 members: requests,
                 checks,
@@ -141,6 +145,7 @@ impl BoundParts {
     ) -> Result<Parts, StartError> {
         let (registry, control, log) = (&config.registry, &operator.control, operator.control.log());
         control.store().tls().install(self.store_tls);
+        self.agent_tokens.install(control.gate());
         let mut parts = Parts {
             store: self.store.backend,
             writer: self.writer,
@@ -151,6 +156,8 @@ impl BoundParts {
             parts.define(&config.live.defined, log).await?;
             return Ok(parts);
         };
+        // A version without ACLs next to it would look like an old agent.
+        super::access::announce(control).await;
         if let Err(error) = version::publish(control.node()).await {
             log.warn("agent", format_args!("Failed to announce the version to other agents: {error}"));
         }
@@ -159,7 +166,6 @@ impl BoundParts {
         {
             log.warn("store", format_args!("Failed to tell other agents that this agent uses etcd: {error}"));
         }
-        super::access::announce(control).await;
         let catalog = LiveCatalog::new(control.node().clone());
         if self.joins {
             catalog.delay_until_synced();
@@ -218,10 +224,11 @@ impl BoundParts {
             || self.members.lan.is_some()
             || parts.dns.is_some()
             || !registry.watches.is_empty()
+            || registry.access.has_api()
         {
             let slot = if self.http.is_some() { &mut parts.http } else { &mut parts.forwarded_only };
             let (http, store) = (self.http.unwrap_or_default(), StoreHandle(parts.store.clone()));
-            let server = http.serve(
+            let server = consul::Bound { agent_tokens: self.agent_tokens, ..http }.serve(
                 registry,
                 lookups,
                 operator,
@@ -249,7 +256,11 @@ fn bind_http(config: &HttpConfig, socket_mode: u32) -> Result<consul::Bound, Sta
             false => StartError::Listen { interface: Interface::Http, error },
         })
     });
-    Ok(consul::Bound { sockets: sockets.collect::<Result<_, _>>()?, certificates })
+    Ok(consul::Bound {
+        sockets: sockets.collect::<Result<_, _>>()?,
+        certificates,
+        ..consul::Bound::default()
+    })
 }
 
 async fn announce(control: &Control, store: Option<&HostedStore>, stopped: Option<DateTime<Utc>>) {

@@ -101,7 +101,7 @@ impl MainLoop<'_> {
         let tls = agent.control().store().tls();
         let policy = tls.prepare_reload(&registry.store_tls).map_err(ConfigError::from)?;
         self.config.registry.check_store_key(registry)?;
-        agent.check_access(&registry.access, &live.encryption, self.config).await?;
+        let agent_tokens = agent.check_access(&registry.access, &live.encryption, self.config).await?;
         protections::check_gossip_key(agent, &self.live.encryption, &live.encryption, settings.consul.is_on)
             .await?;
         let (socket_mode, has_certificates) =
@@ -115,7 +115,7 @@ impl MainLoop<'_> {
         }
         agent.parts.reload(&self.live, live, registry.http.as_ref(), &self.log).await?;
         tls.install(policy);
-        agent.reload_access(&registry.access, &settings.rpc_auth).await;
+        agent.reload_access(&registry.access, agent_tokens, &settings.rpc_auth).await;
         if let (Some(replica), Some(StoreConfig::Replicated(config))) =
             (agent.parts.replica(), &registry.store)
         {

@@ -15,12 +15,14 @@ use crate::backup::FILE_BYTES_MAX;
 use crate::forward::upload::{UploadSlot, busy};
 use crate::reads::Entries;
 use crate::request::SNAPSHOT;
+use crate::tracker::StoreTracker;
 use crate::{ApiError, ReadResult, ReadTarget, StoreBackend, WaitOptions};
 
 /// The parts of the agent that all calls share.
 pub struct Context {
     pub catalog: LiveCatalog,
     pub gate: Gate,
+    pub tracker: StoreTracker,
     pub log: Log,
     pub datacenter: String,
     pub snapshots: Snapshots,

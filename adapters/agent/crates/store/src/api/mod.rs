@@ -27,11 +27,12 @@ pub(super) async fn execute(
     backend: &Arc<StoreBackend>,
     request: &StoreRequest<'_>,
 ) -> Result<Response, ApiError> {
+    backend.load_token(&agent.gate, request.http.credentials.identity).await;
     let mut caller = agent.gate.identify(request.http.credentials);
     let mut result = handle(&Call { agent, backend, caller: &caller, wait: request.wait }, request).await;
     // The ACLs were reloaded while the query waited.
     if request.wait.is_some() && result.is_ok() && caller.is_outdated() {
-        caller = agent.gate.identify(request.http.credentials);
+        caller = agent.gate.authenticate(request.http.credentials).await;
         result = handle(&Call { agent, backend, caller: &caller, wait: None }, request).await;
     }
     audited(agent.name(), &caller, &request.http, result)

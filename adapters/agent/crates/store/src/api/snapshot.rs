@@ -5,22 +5,26 @@ use std::sync::Arc;
 
 use http::{Method, StatusCode};
 use serde_json::json;
+use tidings_agent_access::Level;
 use tidings_agent_runtime::log::Log;
 use tidings_agent_runtime::threads::bulk;
 use tidings_agent_runtime::{env, task};
 use tidings_agent_web::chunks::Chunks;
 use tidings_agent_web::paths::not_allowed;
 use tidings_agent_web::request::Request;
-use tidings_agent_web::response::{Body, GZIP, Response};
+use tidings_agent_web::response::{Body, GZIP, Response, WARNING};
 
-use super::call::Call;
+use super::call::{Call, Context};
 use super::slow_readers::Reader;
-use crate::ApiError;
+use crate::acl_hosts::find_unready;
 use crate::backup::archive::{self, ArchiveError, Packer};
-use crate::backup::{RestoreReport, STATE_BYTES_MAX, last, released, too_large};
+use crate::backup::{
+    ACLS_RESTORED, RestoreReport, STATE_BYTES_MAX, is_acl_record, last, released, too_large,
+};
 use crate::forward::replica_reads::OWN_COPY;
 use crate::reads::{Entries, take_bytes};
 use crate::types::offload;
+use crate::{ApiError, acl_keys};
 use crate::{StoreBackend, StoreError};
 
 pub(super) async fn snapshot(call: &Call<'_>, request: &Request) -> Result<Response, ApiError> {
@@ -38,8 +42,15 @@ async fn save(call: &Call<'_>, request: &Request) -> Result<Response, ApiError> 
         let _working = call.agent.snapshots.working.lock().await;
         call.backend.backup(is_stale).await?
     };
+    // Without enforced ACLs, anyone can take a backup.
+    let with_acls = call.caller.require_acl(Level::Write).is_ok();
+    let omits_acls = !with_acls
+        && entries.snapshot().map_or_else(
+            || entries.iter().any(|entry| entry.key == acl_keys::STATE),
+            |store| store.get(acl_keys::STATE).is_some(),
+        );
     // The file states its size up front, so the entries are encoded twice rather than kept in memory.
-    let (mut size, mut keys, mut parts) = (0, 0, state_parts(index, &entries));
+    let (mut size, mut keys, mut parts) = (0, 0, state_parts(index, &entries, with_acls));
     while let Some((part, count)) = bulk::step(|| parts.next()).await {
         (size, keys) = (size + part.len(), keys + count);
         if size > STATE_BYTES_MAX {
@@ -51,7 +62,7 @@ async fn save(call: &Call<'_>, request: &Request) -> Result<Response, ApiError> 
     let (mut reader, node, log) =
         (Reader::new(call), call.agent.catalog.node().clone(), call.agent.log.clone());
     let file = Chunks::spawn(async move |sink| {
-        let mut parts = state_parts(index, &entries);
+        let mut parts = state_parts(index, &entries, with_acls);
         while let Some(chunk) = bulk::step(|| Some(packer.add(&parts.next()?.0))).await {
             reader.send(&sink, entries.snapshot(), chunk).await?;
         }
@@ -62,13 +73,21 @@ async fn save(call: &Call<'_>, request: &Request) -> Result<Response, ApiError> 
         }
         Ok(())
     });
-    Ok(Response::indexed(index, Body::Chunked(GZIP, Box::new(file))).buffered(bulk::BYTES).await)
+    let response = Response::indexed(index, Body::Chunked(GZIP, Box::new(file))).buffered(bulk::BYTES).await;
+    let warning = "the backup omits the store's ACLs, because they require a token with acl:write";
+    Ok(if omits_acls { response.with(WARNING, warning) } else { response })
 }
 
 /// The contents of a backup before compression. Each part comes with its number of keys.
-fn state_parts(index: u64, entries: &Entries) -> Box<dyn Iterator<Item = (Vec<u8>, usize)> + Send + '_> {
+fn state_parts(
+    index: u64,
+    entries: &Entries,
+    with_acls: bool,
+) -> Box<dyn Iterator<Item = (Vec<u8>, usize)> + Send + '_> {
     let (mut rest, behavior) =
-        (entries.iter().peekable(), |id| Some(entries.snapshot()?.session(id)?.behavior));
+        (entries.iter().filter(move |it| with_acls || !is_acl_record(&it.key)).peekable(), |id| {
+            Some(entries.snapshot()?.session(id)?.behavior)
+        });
     let parts = iter::from_fn(move || {
         rest.peek()?;
         let mut count = 0;
@@ -78,16 +97,41 @@ fn state_parts(index: u64, entries: &Entries) -> Box<dyn Iterator<Item = (Vec<u8
     Box::new(iter::once((archive::state_head(index), 0)).chain(parts))
 }
 
+/// Why a client may not restore ACLs, if there is a reason.
+fn refuse_acls(call: &Call<'_>) -> Option<Response> {
+    let Context { gate, catalog, tracker, .. } = call.agent;
+    if !gate.has_api() {
+        let message = "the backup has ACLs, but the store host's ACL API is off; nothing was restored. Set api = true in \
+            'access', or restore with -skip-acls (over HTTP: ?skip-acls)";
+        return Some(Response::error(StatusCode::CONFLICT, message));
+    }
+    let unready =
+        || find_unready(catalog.node(), tracker, call.backend).map(|it| StoreError::from(it).into());
+    call.caller.require_acl(Level::Write).err().map(Response::from).or_else(unready)
+}
+
+/// What to do with the ACLs in a backup.
+enum Acls {
+    Restore,
+    Skip,
+    Refuse(Response),
+}
+
 async fn restore(call: &Call<'_>, request: &Request) -> Result<Response, ApiError> {
     let store = Arc::clone(call.backend);
     let file = call.agent.snapshots.upload.body(request).await?;
     let is_forced = matches!(request.params.get("force"), Some("" | "true" | "1"));
+    let acls = match request.params.get("skip-acls") {
+        Some("" | "true" | "1") => Acls::Skip,
+        None | Some("false" | "0") => refuse_acls(call).map_or(Acls::Restore, Acls::Refuse),
+        Some(_) => return Err(Response::bad("skip-acls must be true or false").into()),
+    };
     let (datacenter, log) = (call.agent.datacenter.clone(), call.agent.log.clone());
     let working = Arc::clone(&call.agent.snapshots.working).lock_owned().await;
     // A separate task, because this one is cancelled when the client or the forwarding agent goes away.
     let task = task::spawn(async move {
         let _working = working;
-        let result = restore_file(&store, file, is_forced, &datacenter, &log).await;
+        let result = restore_file(&store, file, is_forced, acls, &datacenter, &log).await;
         if let Err(error) = &result {
             log.error("store", format_args!("Failed to restore a backup: {error}"));
         }
@@ -100,15 +144,22 @@ async fn restore_file(
     store: &StoreBackend,
     file: Vec<u8>,
     is_forced: bool,
+    acls: Acls,
     datacenter: &str,
     log: &Log,
 ) -> Result<Response, ApiError> {
     log.info("store", format_args!("Restoring a backup of {} bytes", file.len()));
-    let (backup, origin) = offload(move || archive::read(&file)).await?.map_err(|error| {
+    let (mut backup, origin) = offload(move || archive::read(&file)).await?.map_err(|error| {
         let is_large = matches!(error, ArchiveError::TooLarge(..));
         let status = if is_large { StatusCode::PAYLOAD_TOO_LARGE } else { StatusCode::BAD_REQUEST };
         Response::error(status, error.to_string())
     })?;
+    match acls {
+        Acls::Skip => backup.remove_acls(),
+        Acls::Refuse(response) if backup.has_acls() => return Err(response.into()),
+        Acls::Refuse(_) | Acls::Restore => {}
+    }
+    let warnings = Vec::from_iter(backup.has_acls().then(|| ACLS_RESTORED.to_owned()));
     let (index, reached) = (backup.index, store.raise(backup.index).await?);
     if reached < index && !is_forced {
         let message = format!(
@@ -133,5 +184,5 @@ async fn restore_file(
         log.warn("store", format_args!("Datacenter mismatch: {warning}"));
         response["RestoredInto"] = datacenter.into();
     }
-    Ok(Response::json(response))
+    Ok(Response::json(response).warned(log, warnings))
 }

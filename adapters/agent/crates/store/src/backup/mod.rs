@@ -22,14 +22,17 @@ use tidings_core::store::{Behavior, Change, Commit, Entry, RESERVED, SessionId, 
 
 pub use self::limits::FILE_BYTES_MAX;
 pub(crate) use self::limits::STATE_BYTES_MAX;
-use super::StoreBackend;
 use super::quota::HOLDERS;
 use super::reads::{Entries, Snapshot};
 use super::types::StoreError;
+use super::{StoreBackend, acl_keys};
 
 /// The key that gets a new value whenever prepared queries change. Agents reload them only then.
 pub const QUERIES_VERSION: &[u8] = b"\0tidings/queries";
 const _: () = assert!(QUERIES_VERSION.len() > RESERVED.len());
+/// The warning after a restore of ACLs.
+pub const ACLS_RESTORED: &str =
+    "the ACLs were restored too, so tokens that were revoked since the backup work again";
 /// Pause between attempts to read etcd after the start.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 
@@ -68,10 +71,23 @@ impl Backup {
         self.entries.iter().filter(|entry| is_client_key(&entry.key)).count()
     }
 
+    fn position(&self, key: &[u8]) -> Result<usize, usize> {
+        self.entries.binary_search_by(|entry| entry.key[..].cmp(key))
+    }
+
+    pub fn has_acls(&self) -> bool {
+        self.position(acl_keys::STATE).is_ok()
+    }
+
+    /// Makes a restore leave the store's ACLs alone.
+    pub fn remove_acls(&mut self) {
+        self.entries.retain(|entry| !is_acl_record(&entry.key));
+    }
+
     /// Keeps the `current` version of the prepared queries, because agents give their own queries back to a store that has
     /// none. Returns the entry that the restore must replace last, if either side has one.
     pub(super) fn keep_queries_version(&mut self, current: Option<&Entry>) -> Option<Entry> {
-        let position = self.entries.binary_search_by(|entry| entry.key[..].cmp(QUERIES_VERSION));
+        let position = self.position(QUERIES_VERSION);
         match (current, position) {
             (Some(current), Ok(at)) => self.entries[at] = current.clone(),
             (Some(current), Err(at)) => self.entries.insert(at, current.clone()),
@@ -80,8 +96,8 @@ impl Backup {
         current.or(position.ok().map(|at| &self.entries[at])).cloned()
     }
 
-    /// Restores keys and prepared queries in one commit, unless there is nothing to do. `version` becomes the version
-    /// of the queries.
+    /// Restores all entries in one commit, unless there is nothing to do. `version` becomes the version
+    /// of the queries and ACLs.
     pub(super) fn restore_into(
         mut self,
         store: &mut Store,
@@ -90,7 +106,9 @@ impl Backup {
     ) -> (Option<Commit>, RestoreReport) {
         let index = store.index() + 1;
         let old_version = self.keep_queries_version(store.get(QUERIES_VERSION));
+        let revision = self.has_acls().then(|| reserved_entry(acl_keys::REVISION, version.clone(), index));
         let (mut changes, report) = self.changes(store.with_prefix(b""), index);
+        changes.extend(revision);
         changes
             .extend(old_version.map(|old| Change::Put(Entry { value: version, modify_index: index, ..old })));
         let commit = (!changes.is_empty()).then_some(Commit { index, changes });
@@ -101,11 +119,19 @@ impl Backup {
     /// The changes that turn a store's entries into those of the backup: writes first, then deletes. They have this
     /// `index`, since blocking queries and check-and-set would miss a change that lowers the index of its key.
     pub(super) fn changes<'a>(
-        self,
+        mut self,
         current: impl Iterator<Item = &'a Entry>,
         index: u64,
     ) -> (Vec<Change>, RestoreReport) {
         let mut current: BTreeMap<&[u8], &Entry> = current.map(|entry| (&entry.key[..], entry)).collect();
+        let (has_acls, is_bootstrapped) = (self.has_acls(), current.remove(acl_keys::BOOTSTRAP).is_some());
+        let is_restored = |key: &[u8]| match key {
+            acl_keys::REVISION => false,
+            acl_keys::BOOTSTRAP => has_acls || !is_bootstrapped,
+            _ => has_acls || !is_acl_record(key),
+        };
+        current.retain(|key, _| is_restored(key));
+        self.entries.retain(|entry| is_restored(&entry.key));
         let held = current.values().filter(|entry| entry.session.is_some());
         let keys = held.flat_map(|entry| [entry.key.clone(), holders_beside(&entry.key)]);
         let locked: BTreeSet<Bytes> = keys.filter(|key| current.contains_key(&key[..])).collect();
@@ -131,6 +157,19 @@ impl Backup {
 /// An entry as a backup has it. A lock counts as released, so its key is left out if the holder's `behavior` deletes it.
 pub(super) fn released(entry: Entry, behavior: impl Fn(SessionId) -> Option<Behavior>) -> Option<Entry> {
     (entry.session.and_then(behavior) != Some(Behavior::Delete)).then_some(Entry { session: None, ..entry })
+}
+
+pub(super) fn is_acl_record(key: &[u8]) -> bool {
+    key.starts_with(acl_keys::PREFIX) && key != acl_keys::BOOTSTRAP
+}
+
+fn reserved_entry(key: &'static [u8], value: Bytes, index: u64) -> Change {
+    Change::Put(Entry {
+        value,
+        create_index: index,
+        modify_index: index,
+        ..super::or_empty::empty_entry(key.into())
+    })
 }
 
 fn is_client_key(key: &[u8]) -> bool {

@@ -17,6 +17,7 @@ use tidings_net::etcd::{EtcdError, RetryPolicy};
 
 use super::records::{read_hold, write_entry};
 use super::{Backend, Etcd};
+use crate::acl_keys;
 use crate::backup::{Backup, QUERIES_VERSION, RestoreReport, STATE_BYTES_MAX, too_large};
 use crate::types::{PAGE_BYTES, ReadTarget, StoreError, offload, page_size};
 
@@ -40,10 +41,10 @@ impl Etcd {
         Ok(Backup::new(revision.unsigned_abs(), entries.into_iter(), |id| behaviors.get(&id).copied()))
     }
 
-    /// `version` becomes the version of the prepared queries, after all else has been written.
+    /// `version` becomes the version of the prepared queries and ACLs, after all else has been written.
     pub async fn restore(&self, mut backup: Backup, version: Bytes) -> Result<RestoreReport, StoreError> {
         let (revision, current) = self.backend.read_all().await?;
-        let backend = self.backend.clone();
+        let (backend, has_acls) = (self.backend.clone(), backup.has_acls());
         let (writes, report, has_version) = offload(move || {
             // Release 0.2.0 includes the marker in its backups.
             backup.entries.retain(|entry| entry.key != RESTORING);
@@ -64,8 +65,8 @@ impl Etcd {
             let now = env::now().to_rfc3339_opts(SecondsFormat::Secs, true);
             self.apply(vec![set(RESTORING, now.into())]).await?;
         }
-        let mut last: Vec<Operation> =
-            has_version.then(|| set(QUERIES_VERSION, version)).into_iter().collect();
+        let versions = [has_version.then_some(QUERIES_VERSION), has_acls.then_some(acl_keys::REVISION)];
+        let mut last = Vec::from_iter(versions.into_iter().flatten().map(|key| set(key, version.clone())));
         let stopped = |done: usize, error: &dyn std::fmt::Display| {
             let all = writes.len();
             StoreError::Etcd(format!(
@@ -76,7 +77,7 @@ impl Etcd {
         while done < writes.len() {
             let batch = first_batch(&writes[done..]);
             if let Err(error) = self.backend.write_batch(batch).await {
-                if has_version {
+                if !last.is_empty() {
                     // Best effort, so that all agents use the same queries until the restore is repeated.
                     let _ = self.apply(last).await;
                 }

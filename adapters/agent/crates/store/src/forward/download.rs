@@ -23,7 +23,7 @@ use tokio::time::timeout;
 use super::errors::lost;
 use super::last_known::ENTRY_BYTES_MAX;
 use super::message::{content, read_answer, write_answer};
-use crate::request::{StoreRequest, Subject};
+use crate::request::{ACL, StoreRequest, Subject};
 use crate::tls::{Channel, PART_MAX, Reply, StoreTls};
 use crate::types::StoreError;
 
@@ -50,6 +50,7 @@ pub(super) fn with_limit(params: Params, request: &StoreRequest<'_>, is_cached: 
         Subject::Keys => request.kind.is_read() && (params.has("recurse") || params.has("keys")),
         Subject::Snapshot => request.kind.is_read(),
         Subject::Transaction(parsed) => matches!(&**parsed, Ok(it) if !it.writes),
+        Subject::Other => request.kind.is_read() && request.http.path.starts_with(ACL),
         _ => false,
     };
     if !is_listing {

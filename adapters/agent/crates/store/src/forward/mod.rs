@@ -48,7 +48,7 @@ use self::message::is_reading;
 pub use self::message::{read_answer, read_request, write_answer, write_request, write_request_as};
 use self::send::{Failure, Outgoing, Progress};
 use self::shared::{ReadHandle, SharedReads};
-use super::request::{Kind, StoreRequest};
+use super::request::{ACL, Kind, StoreRequest, TOKEN_CHANGES, TOKENS};
 use super::tracker::StoreTracker;
 use super::types::{StoreError, WaitOptions};
 
@@ -213,13 +213,16 @@ impl Forwarder {
             tracker.tls().is_required()
                 || catalog.node().view().get(host).is_some_and(|member| gate.is_private(member.addr().ip()))
         };
+        let has_secret = matches!(request.credentials.identity, Identity::Proof(_))
+            || gate.has_api() && request.path.starts_with(ACL);
         let reason = match tracker.acl_mode_of(catalog, host) {
+            _ if [TOKENS, TOKEN_CHANGES].contains(&&*request.path) => return Ok(None),
             mode if gate.mode() == Mode::Enforced && mode != Mode::Enforced => format!(
                 "this agent enforces 'access', but the store host \"{host}\" does not; deploy the same ACL \
                  configuration to the store host"
             ),
             Mode::Off => return Ok(None),
-            _ if matches!(request.credentials.identity, Identity::Proof(_)) && !is_private() => format!(
+            _ if has_secret && !is_private() => format!(
                 "cannot forward a token to the store host \"{host}\" because this agent's gossip is not encrypted; \
                  set 'encrypt_key' and 'encrypt_verify_outgoing'"
             ),

@@ -14,7 +14,7 @@ use super::limits::{Permits, watch_weight, write_weight};
 use super::link::replaced;
 use super::shared::JoinWindow;
 use super::{Forwarder, Reply, StoreHost};
-use crate::request::{Kind, StoreRequest};
+use crate::request::{Kind, StoreRequest, TOKEN_CHANGES};
 use crate::types::StoreError;
 
 #[derive(Clone, Debug)]
@@ -39,7 +39,7 @@ impl Outgoing {
         // A backup would occupy one of the channel's few reads for a long time, and a long read could not be canceled.
         let needs_stream = request.is_snapshot()
             || kind.is_read() && body.len() > CHUNK
-            || kind == Kind::Watch && !request.reads_keys();
+            || kind == Kind::Watch && !request.reads_keys() && request.http.path != TOKEN_CHANGES;
         Outgoing { host: host.clone(), body, kind, needs_stream, deadline: progress.deadline() }
     }
 }

@@ -1,7 +1,7 @@
 //! Serves the channel that another agent has opened to the store on this host (`store::forward`).
 //!
 //! A response that can be large is built only when it has a permit, and keeps that permit until it has been written. An
-//! agent that stops reading therefore costs the store host at most 24 such responses, however many of its watches fire.
+//! agent that stops reading therefore costs the store host at most 32 such responses, however many of its watches fire.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -17,11 +17,11 @@ use crate::api::kv;
 use crate::forward::frames::{Direction, Inbox, Message, Outbox, Priority};
 use crate::forward::limits::{IN_FLIGHT_MAX, watch_weight};
 use crate::forward::{download, read_request, write_answer};
-use crate::request::{StoreRequest, Subject};
+use crate::request::{StoreRequest, Subject, TOKEN_CHANGES, TOKENS};
 use crate::tls::Reply;
-use crate::{ReadTarget, StoreError, WaitOptions};
+use crate::{ReadTarget, StoreError, WaitOptions, acl_keys};
 
-/// Responses that are being built or written for one agent, in each of the three classes of [`Peer`].
+/// Responses that are being built or written for one agent, in each of the four classes of [`Peer`].
 const RESPONSES_MAX: usize = 8;
 /// The store host withholds credit from an agent that has more requests or bytes in progress, or more unsent responses.
 const REQUESTS_MAX: usize = 4 * IN_FLIGHT_MAX;
@@ -38,6 +38,8 @@ struct Peer {
     lists: Arc<Semaphore>,
     /// Permits for transactions that read values.
     transactions: Arc<Semaphore>,
+    /// Permits for fetching tokens, which must not wait for clients.
+    tokens: Arc<Semaphore>,
 }
 
 /// A response, with the permits that it holds until it has been written.
@@ -73,9 +75,9 @@ pub async fn serve(store: &Arc<StoreServer>, name: Arc<str>, opening: &Request, 
         Err(refusal) => return reply.refuse(refusal.to_string()),
     };
     let mut channel = reply.upgrade();
-    let [keys, lists, transactions] = [RESPONSES_MAX; 3].map(|max| Arc::new(Semaphore::new(max)));
+    let [keys, lists, transactions, tokens] = [RESPONSES_MAX; 4].map(|max| Arc::new(Semaphore::new(max)));
     let mut server = Server {
-        peer: Arc::new(Peer { store: Arc::clone(store), name, keys, lists, transactions }),
+        peer: Arc::new(Peer { store: Arc::clone(store), name, keys, lists, transactions, tokens }),
         tasks: JoinSet::new(),
         running: HashMap::new(),
         load: (0, 0),
@@ -143,16 +145,17 @@ impl Server {
         let request = read_request(&body, &peer.name);
         let request = request.map_err(|error| refuse(format!("cannot decode the request: {error}")))?;
         let mut request = peer.store.admit(request).map_err(|refusal| refuse(refusal.to_string()))?;
-        let watch = request.wait.take().and_then(|since| {
-            let caller = peer.store.service.agent.gate.identify(request.http.credentials);
-            Some((kv::watch_target(&request.http, &caller)?, since))
-        });
+        // A token from the store may have to be loaded first.
+        let watch = request
+            .wait
+            .take()
+            .filter(|_| peer.store.service.agent.gate.has_api() || peer.target_of(&request).is_some());
         let running = match watch {
-            Some((target, since)) => {
+            Some(since) => {
                 let permit = peer.store.limits.watch_permit(watch_weight(&body));
                 let permit = permit.map_err(|error| Message::Body(id, write_answer(error.into())))?;
                 Running {
-                    task: self.tasks.spawn(task::boxed(peer.watch(id, request, target, since, permit))),
+                    task: self.tasks.spawn(task::boxed(peer.watch(id, request, since, permit))),
                     bytes: None,
                 }
             }
@@ -183,17 +186,29 @@ impl Server {
 }
 
 impl Peer {
+    /// What a blocking query waits for. `None` if it is going to be rejected.
+    fn target_of(&self, request: &StoreRequest<'_>) -> Option<ReadTarget> {
+        if request.http.path == TOKEN_CHANGES {
+            return Some(ReadTarget::Key(acl_keys::REVISION.into()));
+        }
+        kv::watch_target(&request.http, &self.store.service.agent.gate.identify(request.http.credentials))
+    }
+
     /// Waits for a change, and then reads. The read is authorized again, by the rules that apply by then.
     async fn watch(
         self: Arc<Self>,
         id: u32,
         request: StoreRequest<'static>,
-        target: ReadTarget,
         since: WaitOptions,
         permit: OwnedSemaphorePermit,
     ) -> Done {
         if let Some(store) = &self.store.service.backend {
-            store.wait(&target, since).await;
+            if request.http.path != TOKEN_CHANGES {
+                Box::pin(self.store.service.agent.gate.load(request.http.credentials.identity)).await;
+            }
+            if let Some(target) = self.target_of(&request) {
+                store.wait(&target, since).await;
+            }
         }
         // A stale read would succeed, although nothing has changed.
         if !self.store.service.is_serving() {
@@ -211,6 +226,8 @@ impl Peer {
     ) -> Done {
         let params = &request.http.params;
         let permits = match &request.subject {
+            _ if request.http.path == TOKEN_CHANGES => None,
+            _ if request.http.path == TOKENS => Some(&self.tokens),
             Subject::Keys if request.kind.is_read() && !params.has("recurse") && !params.has("keys") => {
                 Some(&self.keys)
             }

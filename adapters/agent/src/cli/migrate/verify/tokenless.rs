@@ -98,7 +98,7 @@ impl Clients {
         let mut rules = Vec::from(Resource::ALL.map(|resource| Rule::prefix(resource, "", Level::Read)));
         for client in &self.without_token {
             let api = agents.of(client.system);
-            let token = match client.get_unless("acl/token/self", StatusCode::FORBIDDEN).await? {
+            let token = match client.get_unless(client.own_token_path(), StatusCode::FORBIDDEN).await? {
                 Some(token) => token,
                 None => api.get::<Token>(&format!("acl/token/{ANONYMOUS_ID}")).await?,
             };

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use tidings_agent_access::{ANONYMOUS, Rights};
+use tidings_agent_access::Rights;
+use tidings_agent_acl::model::{ANONYMOUS_ID, Source};
 use tidings_agent_command::terminal::Terminal;
 use tidings_agent_runtime::util::uuid;
 
@@ -40,20 +41,22 @@ pub(super) async fn compare(agents: &Agents, terminal: &mut Terminal<'_>) -> Res
             )),
         }
     }
-    let revoked = converted.into_values().map(|token| token.description).filter(|name| name != ANONYMOUS);
+    let revoked = converted.into_values().filter(|token| token.id != ANONYMOUS_ID);
+    let revoked =
+        revoked.map(|it| if matches!(it.source, None | Some(Source::File)) { it.description } else { it.id });
     found.extend(revoked.map(|name| outdated(&name, "was deleted in Consul, but still works in Tidings")));
     Ok(Outcome::compared(format!("Consul has {}", originals.len()), found))
 }
 
 fn outdated(name: &str, problem: &str) -> String {
-    format!("token {name:?} {problem}; run `tidings migrate acls` again, and deploy the file")
+    format!("token {name:?} {problem}; run `tidings migrate acls` again, and deploy the file if you use one")
 }
 
 /// The accessor ID that a Tidings token had in Consul. `None` if the token was not converted from Consul.
 fn consul_id(token: &Token) -> Option<String> {
     // The API shows a token's name as its description. A converted token's name ends with the ID.
     let name = token.description.to_ascii_lowercase();
-    if name == ANONYMOUS {
+    if token.id == ANONYMOUS_ID || matches!(token.source, Some(Source::Import | Source::Seed)) {
         return Some(token.id.clone());
     }
     name.match_indices('-').map(|(at, _)| &name[at + 1..]).find(|end| uuid::is_valid(end)).map(str::to_owned)

@@ -48,6 +48,7 @@ pub(super) fn while_allowed<T: Send + 'static>(
             let item = task::select! {
                 item = source.recv() => item,
                 () = sender.closed() => None,
+                () = caller.loses(|caller| caller.check(need, "")) => None,
             };
             let Some(item) = item.filter(|_| caller.keeps(|caller| caller.check(need, ""))) else { return };
             if sender.send(item).await.is_err() {

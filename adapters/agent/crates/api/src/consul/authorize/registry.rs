@@ -24,7 +24,7 @@ pub(in crate::consul) async fn require(
     command: &RegistryCommand,
 ) -> Result<(), Denied> {
     let all = [Resource::Node, Resource::Service, Resource::Agent];
-    if all.iter().all(|resource| caller.may_all(Level::Write, *resource, "")) {
+    if !caller.is_unverified() && all.iter().all(|resource| caller.may_all(Level::Write, *resource, "")) {
         return Ok(());
     }
     api.catalog.catch_up().await;
@@ -131,7 +131,10 @@ impl<'a> RegistryAuthorizer<'a> {
         self.put_check(self.own, &spec.id, instance)?;
         let Probe::Run { action, .. } = &spec.probe else { return Ok(()) };
         match base_action(action) {
-            Action::Script { .. } => self.caller.check(Need::Write(Resource::Agent), ""),
+            Action::Script { .. } => self
+                .caller
+                .check(Need::Write(Resource::Agent), "")
+                .and_then(|()| self.caller.require_verified()),
             // Its output quotes the checks that it follows.
             Action::Alias { node, service } => {
                 let node = if node.is_empty() { self.own } else { node };

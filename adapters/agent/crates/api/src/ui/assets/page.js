@@ -13,6 +13,7 @@ import { followCoordinates } from "./network.js";
 import { findProblems, followAgentProblems } from "./problems.js";
 import { currentRoute } from "./routes.js";
 import { searchBox } from "./search.js";
+import { aclsView } from "./views/acls.js";
 import { eventsView } from "./views/events.js";
 import { keysView } from "./views/keys.js";
 import { locksView } from "./views/locks.js";
@@ -29,6 +30,7 @@ const TABS = [
   { title: "Events", path: "events", all: eventsView },
   { title: "Keys", path: "kv", all: keysView, atHome: true },
   { title: "Locks", path: "locks", alias: "sessions", all: locksView, atHome: true },
+  { title: "ACLs", path: "acls", all: aclsView, atHome: true, needsAcls: true },
 ].filter((tab) => !(tab.atHome && elsewhere));
 
 let current = null;
@@ -59,6 +61,7 @@ function signInOrOut() {
 
 function topBar(wrong) {
   const tab = (it) =>
+    (!it.needsAcls || connection.rights !== null || it === current.tab) &&
     h(
       "a",
       { href: `#/${it.path}`, "aria-current": it === current.tab && "page" },

@@ -1,6 +1,6 @@
 // The address after `#`: a view, a name, and filters, so that each state of the page has a link.
 
-const VIEWS = ["overview", "services", "nodes", "events", "kv", "locks", "sessions"];
+const VIEWS = ["overview", "services", "nodes", "events", "kv", "locks", "sessions", "acls"];
 
 /** A key as a path. */
 export const keyPath = (key) => key.split("/").map(encodeURIComponent).join("/");

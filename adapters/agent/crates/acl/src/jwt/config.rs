@@ -1,0 +1,141 @@
+//! The `Config` of an auth method, with Consul's fields and defaults.
+
+use jsonwebtoken::{Algorithm, DecodingKey};
+use rustls::RootCertStore;
+use serde_json::{Map, Value};
+use tidings_agent_catalog::NonstandardIpv4;
+use tidings_agent_catalog::decode::{DecodeError, Fields, Names};
+use tidings_agent_config::handlers::http_url;
+use tidings_net::tls::certificates_in;
+use url::Url;
+
+use super::provider;
+
+/// A login may have to try each key.
+pub(super) const KEYS_MAX: usize = 64;
+const MAPPINGS_MAX: usize = 64;
+
+pub(crate) struct Key {
+    pub(super) id: Option<String>,
+    pub(super) key: DecodingKey,
+}
+
+pub(crate) enum KeySource {
+    Static(Vec<Key>),
+    /// With the CAs that replace the system's.
+    Jwks(Url, Option<RootCertStore>),
+}
+
+pub(crate) struct Config {
+    pub(super) keys: KeySource,
+    pub(super) algorithms: Vec<Algorithm>,
+    pub(super) audiences: Vec<String>,
+    pub(super) issuer: String,
+    /// Pairs of a claim and its name below `value`.
+    pub(crate) values: Vec<(String, String)>,
+    /// The same for `list`.
+    pub(super) lists: Vec<(String, String)>,
+    /// In seconds. The first two stand in for a missing `exp` or `nbf`.
+    pub(super) expiration_leeway: f64,
+    pub(super) not_before_leeway: f64,
+    pub(super) clock_skew: f64,
+}
+
+fn wrong(message: impl Into<String>) -> DecodeError {
+    DecodeError::Json(message.into())
+}
+
+impl Config {
+    pub(crate) fn parse(map: Map<String, Value>) -> Result<Config, DecodeError> {
+        let mut fields = Fields::from_map(map);
+        let algorithms = fields.texts(&["JWTSupportedAlgs"])?;
+        let config = Config {
+            keys: key_source(&mut fields)?,
+            algorithms: if algorithms.is_empty() {
+                vec![Algorithm::RS256]
+            } else {
+                algorithms.iter().map(|it| algorithm(it)).collect::<Result<_, _>>()?
+            },
+            audiences: fields.texts(&["BoundAudiences"])?,
+            issuer: fields.text(&["BoundIssuer"])?,
+            values: mappings(&mut fields, &["ClaimMappings"])?,
+            lists: mappings(&mut fields, &["ListClaimMappings"])?,
+            expiration_leeway: leeway(&mut fields, &["ExpirationLeeway"], 150.0)?,
+            not_before_leeway: leeway(&mut fields, &["NotBeforeLeeway"], 150.0)?,
+            clock_skew: leeway(&mut fields, &["ClockSkewLeeway"], 60.0)?,
+        };
+        fields.done_or_empty(&[]).map(|()| config)
+    }
+}
+
+fn algorithm(name: &str) -> Result<Algorithm, DecodeError> {
+    name.parse().ok().filter(|it| provider::implementation(*it).is_some()).ok_or_else(|| {
+        wrong(format!("unsupported algorithm {name:?}; use RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384 or EdDSA"))
+    })
+}
+
+/// Zero means the default, and a negative value means none.
+fn leeway(fields: &mut Fields, names: Names, default: f64) -> Result<f64, DecodeError> {
+    fields.nanos(names).map(|nanos| if nanos == 0 { default } else { nanos.max(0) as f64 / 1e9 })
+}
+
+fn mappings(fields: &mut Fields, names: Names) -> Result<Vec<(String, String)>, DecodeError> {
+    let mut pairs = fields.pairs(names)?;
+    pairs.sort_by(|a, b| a.1.cmp(&b.1));
+    if pairs.len() > MAPPINGS_MAX || pairs.windows(2).any(|it| it[0].1 == it[1].1) {
+        return Err(wrong(format!(
+            "{} must map at most {MAPPINGS_MAX} claims, each to a different name",
+            names[0]
+        )));
+    }
+    Ok(pairs)
+}
+
+fn key_source(fields: &mut Fields) -> Result<KeySource, DecodeError> {
+    if !fields.text(&["OIDCDiscoveryURL"])?.is_empty() {
+        return Err(wrong(
+            "OIDCDiscoveryURL is not supported; set JWKSURL to the provider's jwks_uri, and set BoundIssuer",
+        ));
+    }
+    let (keys, url, ca) =
+        (fields.texts(&["JWTValidationPubKeys"])?, fields.text(&["JWKSURL"])?, fields.text(&["JWKSCACert"])?);
+    if keys.is_empty() == url.is_empty() {
+        return Err(wrong("exactly one of JWTValidationPubKeys and JWKSURL must be set"));
+    }
+    if !ca.is_empty() && !url.starts_with("https://") {
+        return Err(wrong("JWKSCACert requires a JWKSURL that starts with https://"));
+    }
+    if url.is_empty() {
+        let keys = keys
+            .iter()
+            .map(|pem| public_key(pem))
+            .collect::<Option<Vec<_>>>()
+            .filter(|it| it.len() <= KEYS_MAX);
+        return keys.map(KeySource::Static).ok_or_else(|| {
+            wrong(format!("JWTValidationPubKeys must be at most {KEYS_MAX} public keys in PEM format"))
+        });
+    }
+    let parsed = http_url::parse(&url).ok().filter(|it| {
+        it.username().is_empty() && it.password().is_none() && NonstandardIpv4::in_url(&url).is_none()
+    });
+    let parsed = parsed.ok_or_else(|| wrong("JWKSURL must be an HTTP or HTTPS URL without credentials"))?;
+    if ca.is_empty() {
+        return Ok(KeySource::Jwks(parsed, None));
+    }
+    let mut roots = RootCertStore::empty();
+    match roots
+        .add_parsable_certificates(certificates_in("JWKSCACert".as_ref(), ca.into()).unwrap_or_default())
+    {
+        (1.., 0) => Ok(KeySource::Jwks(parsed, Some(roots))),
+        _ => Err(wrong("JWKSCACert must contain certificates in PEM format")),
+    }
+}
+
+fn public_key(pem: &str) -> Option<Key> {
+    // The parser recurses, and would read only the first of several keys.
+    if pem.len() > 4096 || pem.matches("-----BEGIN").count() != 1 || !pem.contains("PUBLIC KEY-----") {
+        return None;
+    }
+    let parsers = [DecodingKey::from_rsa_pem, DecodingKey::from_ec_pem, DecodingKey::from_ed_pem];
+    Some(Key { id: None, key: parsers.iter().find_map(|parse| parse(pem.as_bytes()).ok())? })
+}

@@ -1,0 +1,41 @@
+//! Tokens, policies, roles and auth methods in the store (`adapters/agent/docs/acl-api.md`).
+//!
+//! | file | purpose |
+//! |---|---|
+//! | `model`, `input`, `files` | the objects of Consul's ACL API, read from requests and configuration files |
+//! | `records`, `revision`, `draft` | their layout in the store, the list of recent changes, and transactions |
+//! | `service`, `route`, `call` | serves a request on the agent that serves the store |
+//! | `reads`, `tokens`, `writes`, `bootstrap`, `login` | the handlers |
+//! | `jwt`, `binding` | verifies a JWT, and turns its claims into permissions |
+//! | `resolve`, `follow`, `compile` | how the other agents fill their caches, and keep them current |
+//! | `cleanup` | deletes expired tokens |
+//! | `agent_tokens` | `/v1/agent/token/` |
+//!
+//! This crate is internal to the `tidings` agent, and has no stable API.
+
+#![forbid(unsafe_code)]
+
+pub mod agent_tokens;
+mod binding;
+mod bootstrap;
+mod call;
+mod cleanup;
+mod compile;
+mod draft;
+pub mod files;
+mod follow;
+pub mod fuzz;
+mod input;
+mod jwt;
+mod login;
+pub mod model;
+mod reads;
+mod records;
+mod resolve;
+mod revision;
+mod route;
+mod service;
+mod tokens;
+mod writes;
+
+pub use self::service::Acls;

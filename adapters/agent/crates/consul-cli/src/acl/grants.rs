@@ -1,0 +1,81 @@
+//! The flags that give permissions to a token or a role.
+
+use clap::Args;
+use tidings_agent_acl::model::{Grants, Link, NodeIdentity, Policy, Record, ServiceIdentity};
+use tidings_agent_command::terminal::Failure;
+
+use crate::api::Api;
+
+#[derive(Debug, Args)]
+pub(super) struct GrantFlags {
+    /// ID of a policy; repeatable
+    #[arg(long, value_name = "ID")]
+    pub(super) policy_id: Vec<String>,
+    /// Name of a policy; repeatable
+    #[arg(long, value_name = "NAME")]
+    pub(super) policy_name: Vec<String>,
+    /// A service that it may register, as NAME or NAME:DC1,DC2; repeatable
+    #[arg(long, value_name = "NAME", value_parser = service_identity)]
+    pub(super) service_identity: Vec<ServiceIdentity>,
+    /// A node that it may register; repeatable
+    #[arg(long, value_name = "NAME:DC", value_parser = node_identity)]
+    pub(super) node_identity: Vec<NodeIdentity>,
+}
+
+pub(super) fn service_identity(text: &str) -> Result<ServiceIdentity, &'static str> {
+    match Vec::from_iter(text.split(':'))[..] {
+        [name] => Ok(ServiceIdentity { service_name: name.to_owned(), datacenters: Vec::new() }),
+        [name, list] => Ok(ServiceIdentity {
+            service_name: name.to_owned(),
+            datacenters: list.split(',').map(str::to_owned).collect(),
+        }),
+        _ => Err("expected NAME or NAME:DC1,DC2"),
+    }
+}
+
+pub(super) fn node_identity(text: &str) -> Result<NodeIdentity, &'static str> {
+    let [name, datacenter] = Vec::from_iter(text.split(':'))[..] else {
+        return Err("expected NAME:DATACENTER");
+    };
+    Ok(NodeIdentity { node_name: name.to_owned(), datacenter: datacenter.to_owned() })
+}
+
+pub(super) async fn links<T: Record>(
+    api: &Api,
+    names: &[String],
+    ids: &[String],
+) -> Result<Vec<Link>, Failure> {
+    let mut links = Vec::from_iter(names.iter().map(|name| Link { id: String::new(), name: name.clone() }));
+    for id in ids {
+        links.push(Link::with_id(api.full_id::<T>(id).await?));
+    }
+    Ok(links)
+}
+
+impl GrantFlags {
+    pub(super) async fn resolve(self, api: &Api) -> Result<Grants, Failure> {
+        let policies = links::<Policy>(api, &self.policy_name, &self.policy_id).await?;
+        Ok(Grants {
+            policies,
+            roles: Vec::new(),
+            service_identities: self.service_identity,
+            node_identities: self.node_identity,
+        })
+    }
+}
+
+pub(super) fn require_some(grants: Grants) -> Result<Grants, Failure> {
+    let message =
+        "Error: it would have no permissions; pass a flag such as -policy-name or -service-identity";
+    if grants == Grants::default() { Err(Failure::Line(message.to_owned())) } else { Ok(grants) }
+}
+
+/// A new service identity replaces one with the same name. The agent removes other duplicates.
+pub(super) fn merge(old: &mut Grants, new: Grants) {
+    old.service_identities
+        .retain(|it| new.service_identities.iter().all(|new| new.service_name != it.service_name));
+    old.service_identities.extend(new.service_identities);
+    old.node_identities.extend(new.node_identities);
+    old.policies.extend(new.policies);
+    old.roles.extend(new.roles);
+}

@@ -1,0 +1,95 @@
+//! The `jwt` auth method with a static key. `tests/acl/jwts.py` covers the other algorithms and JWKS.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use rcgen::{KeyPair, PKCS_ED25519, SigningKey as _};
+use serde_json::{Value, json};
+
+use super::{A, B, Token, assert_error, cluster};
+use crate::harness::http::Reply;
+use crate::harness::{World, secs};
+
+fn create_method(world: &mut World, ttl: &str) -> KeyPair {
+    let key = KeyPair::generate_for(&PKCS_ED25519).unwrap();
+    let config = json!({
+        "JWTValidationPubKeys": [key.public_key_pem()], "JWTSupportedAlgs": ["EdDSA"],
+        "BoundAudiences": ["tidings"], "BoundIssuer": "ci", "ClaimMappings": {"sub": "name"},
+    });
+    world.put_acl("auth-method", json!({"Name": "ci", "Type": "jwt", "MaxTokenTTL": ttl, "Config": config}));
+    world.put_acl(
+        "binding-rule",
+        json!({"AuthMethod": "ci", "BindType": "policy", "BindName": "global-management${value.name}"}),
+    );
+    key
+}
+
+fn login(world: &mut World, key: &KeyPair, header: Value, changes: Value) -> Reply {
+    let mut claims = json!({"iss": "ci", "aud": "tidings", "sub": "", "iat": 1, "exp": 1e11});
+    claims.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
+    let text = [header, claims].map(|it| URL_SAFE_NO_PAD.encode(it.to_string())).join(".");
+    let jwt = format!("{text}.{}", URL_SAFE_NO_PAD.encode(key.sign(text.as_bytes()).unwrap()));
+    world.request(B, "POST", "/v1/acl/login", json!({"AuthMethod": "ci", "BearerToken": jwt}).to_string())
+}
+
+fn token(world: &mut World, key: &KeyPair) -> String {
+    let Token { secret, .. } = Token::of(&login(world, key, json!({"alg": "EdDSA"}), json!({})).json());
+    assert_eq!([A, B].map(|it| world.status_for(it, &secret)), [200; 2]);
+    secret
+}
+
+#[test]
+fn only_a_valid_jwt_logs_in() {
+    let mut world = cluster(json!({}));
+    let (key, header) = (create_method(&mut world, ""), json!({"alg": "EdDSA"}));
+    for (claims, status, text) in [
+        (json!({"exp": 2}), 500, "expired"),
+        (json!({"exp": "2"}), 500, "wrong type"),
+        (json!({"nbf": 1e10}), 500, "not valid yet"),
+        (json!({"aud": ["other"]}), 500, "BoundAudiences"),
+        (json!({"aud": null}), 500, "BoundAudiences"),
+        (json!({"iss": "other"}), 500, "BoundIssuer"),
+        (json!({"sub": null}), 500, "lacks the claim"),
+        (json!({"sub": "${value.name}"}), 500, "is invalid"),
+        (json!({"sub": "-other"}), 403, "no binding rule"),
+        (json!({"sub": "x".repeat(15_000)}), 500, "limit of 16384"),
+        (json!({"sub": "x".repeat(40_000)}), 413, "too large"),
+    ] {
+        assert_error(&login(&mut world, &key, header.clone(), claims), status, text);
+    }
+    for header in [json!({"alg": "none"}), json!({"alg": "HS256"}), json!({"alg": "EdDSA", "crit": ["b64"]})]
+    {
+        assert_error(&login(&mut world, &key, header, json!({})), 500, "invalid JWT");
+    }
+    assert_error(
+        &login(&mut world, &KeyPair::generate_for(&PKCS_ED25519).unwrap(), header, json!({})),
+        500,
+        "signature",
+    );
+    world.run(secs(1));
+    let flood = Vec::from_iter((0..300).map(|_| world.shared.send(A, "POST", "/v1/acl/login", "{}")));
+    assert_eq!(flood.into_iter().map(|it| world.reply(it).status).filter(|it| *it == 429).count(), 200);
+    token(&mut world, &key);
+}
+
+#[test]
+fn tokens_end_with_a_logout_their_method_or_their_ttl() {
+    let mut world = cluster(json!({}));
+    let key = create_method(&mut world, "");
+    let secrets = Vec::from_iter((0..40).map(|_| token(&mut world, &key)));
+    assert_eq!(world.request(B, "POST", &format!("/v1/acl/logout?token={}", secrets[0]), "").status, 200);
+    assert_eq!([0, 1].map(|it| world.status_for(B, &secrets[it])), [403, 200]);
+
+    world.delete_acl("auth-method/ci");
+    let key = create_method(&mut world, "1m");
+    let brief = token(&mut world, &key);
+    assert_eq!(
+        world.status_for(B, &secrets[1]),
+        403,
+        "a new method with the same name has revived the token"
+    );
+    assert_eq!(world.acl("GET", "binding-rules", &Value::Null).json().as_array().unwrap().len(), 1);
+    world.run(secs(61));
+    assert_eq!((world.status_for(B, &brief), world.token_records()), (403, 4));
+    world.run(secs(330));
+    assert_eq!(world.token_records(), 2);
+}
