@@ -1,0 +1,51 @@
+"""Starts Consul and Tidings from the same Consul configuration, each agent on its own loopback address."""
+
+import json
+import os
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+sys.path.insert(0, str(Path(__file__).parents[1] / "clients"))
+from sandbox import OFFLINE, Cluster, call, cluster, until  # noqa: E402
+
+__all__ = ["ROOT", "Agent", "Cluster", "call", "cluster", "run", "until"]
+ROOT = "5a1d0000-1111-4222-8333-444455556666"
+
+
+def run(site: Cluster, *command: str, check: bool = True, **variables: str) -> subprocess.CompletedProcess[str]:
+    environment = {"PATH": os.environ["PATH"], "HOME": str(site.folder), **OFFLINE, **variables}
+    done = subprocess.run(command, cwd=site.folder, env=environment, capture_output=True, text=True, timeout=300, check=False)
+    assert done.returncode == 0 or not check, f"{command}: {done.stdout}{done.stderr}"
+    return done
+
+
+class Agent:
+    count = 0
+
+    def __init__(self, site: Cluster, program: str, overlay: dict[str, Any] | None = None, **settings: Any) -> None:
+        """Without settings, this is a single server that denies by default, and whose management token is ROOT."""
+        Agent.count += 1
+        self.name, self.ip = f"n{Agent.count}", f"127.0.0.{Agent.count}"
+        self.address = f"{self.ip}:8500"
+        config = {"node_name": self.name, "data_dir": self.name, "bind_addr": self.ip, "client_addr": self.ip,
+                  "disable_update_check": True, "encrypt": site.key, "performance": {"raft_multiplier": 1},
+                  "acl": {"enabled": True, "default_policy": "deny", "tokens": {"master": ROOT}},
+                  **({} if "retry_join" in settings else {"server": True, "bootstrap": True}), **settings}
+        (site.folder / f"{self.name}.json").write_text(json.dumps(config))
+        (site.folder / f"{self.name}-overlay.json").write_text(json.dumps(overlay or {}))
+        mode = ["-consul", f"-consul-overlay={self.name}-overlay.json"] if program == site.tidings else []
+        self.process = site.spawn(self.name, [program, "agent", *mode, f"-config-file={self.name}.json"])
+
+    def call(self, method: str, path: str, body: object = None, token: str = ROOT) -> tuple[int, Any]:
+        return call(method, f"{self.address}/v1/{path}", body, {"X-Consul-Token": token})
+
+    def ok(self, method: str, path: str, body: object = None) -> Any:
+        status, response = self.call(method, path, body)
+        assert status == 200, (path, status, response)
+        return response
+
+    def ready(self) -> "Agent":
+        until(f"{self.name} serves ACLs", lambda: self.call("GET", "acl/tokens")[0] == 200)
+        return self
