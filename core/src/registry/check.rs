@@ -272,6 +272,13 @@ pub enum Action {
         /// less than [`CheckSpec::failures_before_critical`].
         failures_before_warning: u32,
     },
+    /// Runs a program inside a Docker container.
+    Docker {
+        /// The container's ID or name.
+        container: String,
+        /// The program, then its arguments.
+        args: Vec<String>,
+    },
 }
 
 impl Action {
@@ -284,6 +291,7 @@ impl Action {
             Action::Tcp { .. } | Action::TcpTls { .. } => "tcp",
             Action::Udp { .. } => "udp",
             Action::Script { .. } => "script",
+            Action::Docker { .. } => "docker",
             Action::Grpc { .. } => "grpc",
             Action::Alias { .. } => "alias",
         }

@@ -128,6 +128,9 @@ fn write_action<B: BufMut>(w: &mut Writer<'_, B>, action: &Action) {
         Action::TcpTls { address, tls_server_name, tls_skip_verify } => {
             w.array(4).uint(7).str(address).str(tls_server_name).bool(*tls_skip_verify);
         }
+        Action::Docker { container, args } => {
+            w.array(3).uint(9).str(container).texts(args.iter());
+        }
         Action::WarnFirst { action, .. } => write_action(w, action),
     }
 }
@@ -170,6 +173,7 @@ fn read_plain_action(r: &mut Reader<'_>, kind: u64, len: usize) -> Result<Action
         (3, 4) => Action::Grpc { target: r.str()?.into(), tls: r.bool()?, tls_skip_verify: r.bool()? },
         (4, 3) => Action::Alias { node: r.str()?.into(), service: r.str()?.into() },
         (6, 2) => Action::Udp { address: r.str()?.into() },
+        (9, 3) => Action::Docker { container: r.str()?.into(), args: read_list(r)? },
         (7, 4) => Action::TcpTls {
             address: r.str()?.into(),
             tls_server_name: r.str()?.into(),
@@ -202,6 +206,7 @@ mod tests {
             }),
             run(Action::Script { args: vec!["sh".into(), "-c".into(), "true".into()] }),
             run(Action::Grpc { target: "h:1/s".into(), tls: true, tls_skip_verify: false }),
+            run(Action::Docker { container: "db".into(), args: vec!["true".into()] }),
             run(Action::Alias { node: "n".into(), service: "s".into() }),
             run(Action::Tuned {
                 action: Box::new(Action::Grpc { target: "h:1".into(), tls: true, tls_skip_verify: false }),

@@ -39,7 +39,7 @@ struct ProbeFields {
     tcp: Option<Action>,
     udp: Option<Action>,
     script: Vec<String>,
-    docker: bool,
+    container: String,
     grpc: Option<Action>,
     alias: Option<Action>,
 }
@@ -174,7 +174,7 @@ fn probe_fields(fields: &mut Fields) -> Result<ProbeFields, RegistrationError> {
         timeout: positive(timeout),
         tcp: some(has_tcp, tcp),
         udp: some(!udp.is_empty(), Action::Udp { address: udp }),
-        docker: !fields.text(&["DockerContainerID", "docker_container_id"])?.is_empty(),
+        container: fields.text(&["DockerContainerID", "docker_container_id"])?,
         grpc: tuned(some(!grpc.is_empty(), Action::Grpc { target: grpc, tls, tls_skip_verify: skip })),
         alias: some(!(node.is_empty() && service.is_empty()), Action::Alias { node, service }),
         http: tuned(some(!url.is_empty(), Action::Http { url, method, header, body, tls_skip_verify: skip })),
@@ -197,12 +197,13 @@ fn probe(fields: ProbeFields, allowed: Allowed) -> Result<Probe, RegistrationErr
     if fields.interval != 0 && fields.ttl != 0 {
         return Err(invalid("Interval and TTL cannot both be specified"));
     }
-    let script = scripted.then_some(Action::Script { args: fields.script });
+    let script = scripted.then_some(if fields.container.is_empty() {
+        Action::Script { args: fields.script }
+    } else {
+        Action::Docker { container: fields.container, args: fields.script }
+    });
     // Consul's precedence, if several kinds are given.
     let action = match (script, fields.http, fields.tcp.or(fields.udp), fields.grpc) {
-        (Some(_), ..) if fields.docker => {
-            return Err(invalid("DockerContainerID: checks inside containers are not supported"));
-        }
         (Some(_), ..) if !allowed.scripts => return Err(RegistrationError::ScriptsOff),
         (script, http, socket, grpc) => http.or(socket).or(grpc).or(script),
     };

@@ -4,6 +4,7 @@
 //! Each probe is a separate task. Concurrency is bounded: a probe that gets no permit within its time-out fails.
 
 mod alias;
+mod docker;
 mod exchange;
 mod forbidden;
 mod grpc;
@@ -86,7 +87,7 @@ async fn run_all(
 
 /// Whether a check runs a program.
 fn is_script(spec: &CheckSpec) -> bool {
-    matches!(&spec.probe, Probe::Run { action, .. } if matches!(base_action(action), Action::Script { .. }))
+    matches!(&spec.probe, Probe::Run { action, .. } if matches!(base_action(action), Action::Script { .. } | Action::Docker { .. }))
 }
 
 async fn run(spec: &CheckSpec, permits: &Semaphore, catalog: &LiveCatalog) -> Outcome {
@@ -145,6 +146,9 @@ async fn probe(spec: &CheckSpec, action: &Action, timeout: Duration, catalog: &L
             grpc::probe(&endpoint(target), tls.then(|| trust(*tls_skip_verify, name)), name, timeout).await
         }
         Action::Script { args } => script::probe(args, timeout, spec.output_max).await,
+        Action::Docker { container, args } => {
+            Box::pin(docker::probe(container, args, timeout, spec.output_max)).await
+        }
         Action::Alias { node, service } => {
             let own = catalog.node().config().name.clone();
             // A restored check is probed right away, when the agent may not know the other node yet.

@@ -36,14 +36,7 @@ pub(super) async fn probe(args: &[String], timeout: Duration, output_max: usize)
         result = attempt().await;
     }
     match result {
-        Ok(Ok((status, output))) => {
-            let health = match status.code() {
-                Some(0) => Health::Passing,
-                Some(1) => Health::Warning,
-                _ => Health::Critical,
-            };
-            Outcome::new(health, text(&output))
-        }
+        Ok(Ok((status, output))) => exited(status.code(), &output),
         Ok(Err(error)) if program.contains('/') => {
             Outcome::critical(format!("fork/exec {program}: {}", not_started(program.as_ref(), &error)))
         }
@@ -51,11 +44,24 @@ pub(super) async fn probe(args: &[String], timeout: Duration, output_max: usize)
             Outcome::critical(format!("exec: {program:?}: executable file not found in $PATH"))
         }
         Ok(Err(error)) => Outcome::critical(format!("exec: {program:?}: {}", reason(&error))),
-        Err(_) => Outcome::critical(format!(
-            "Timed out ({}) running check",
-            tidings_agent_runtime::util::duration::format(timeout)
-        )),
+        Err(_) => timed_out(timeout),
     }
+}
+
+pub(super) fn exited(code: Option<i32>, output: &OutputTail) -> Outcome {
+    let health = match code {
+        Some(0) => Health::Passing,
+        Some(1) => Health::Warning,
+        _ => Health::Critical,
+    };
+    Outcome::new(health, text(output))
+}
+
+pub(super) fn timed_out(timeout: Duration) -> Outcome {
+    Outcome::critical(format!(
+        "Timed out ({}) running check",
+        tidings_agent_runtime::util::duration::format(timeout)
+    ))
 }
 
 fn was_told_to_stop(status: ExitStatus) -> bool {

@@ -226,11 +226,11 @@ fn registrations_are_imported_from_the_data_directory() {
     let ttl =
         json!({ "CheckID": "", "HTTP": "", "Header": null, "TTL": 3_600_000_000_000_u64, "ProxyHTTP": "" });
     save_check(tidings, "own", ttl.clone());
-    save_check(tidings, "disk", json!({ "DockerContainerID": "c", "ScriptArgs": ["df"], "Interval": "1s" }));
+    save_check(tidings, "disk", json!({ "OSService": "disk", "Interval": "1s" }));
     save_check(tidings, "_node_maintenance", Value::Null);
     pair.expect("services consul -dry-run", 0, &["Would import \"db/1\" (it needs heartbeats"]);
     assert_eq!(checks(tidings), ["tidings-mirror:db/1"]);
-    pair.expect("services consul", 2, &["Imported \"db/1\"", "Not converted: check \"disk\"", "containers"]);
+    pair.expect("services consul", 2, &["Imported \"db/1\"", "Not converted: check \"disk\"", "OSService"]);
     assert_eq!(tidings.get("agent/checks")["own"]["Status"], "warning");
     save_check(tidings, "disk", ttl);
     pair.expect("services consul", 0, &["1 imported"]);

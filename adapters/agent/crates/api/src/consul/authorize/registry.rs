@@ -131,7 +131,7 @@ impl<'a> RegistryAuthorizer<'a> {
         self.put_check(self.own, &spec.id, instance)?;
         let Probe::Run { action, .. } = &spec.probe else { return Ok(()) };
         match base_action(action) {
-            Action::Script { .. } => self
+            Action::Script { .. } | Action::Docker { .. } => self
                 .caller
                 .check(Need::Write(Resource::Agent), "")
                 .and_then(|()| self.caller.require_verified()),
