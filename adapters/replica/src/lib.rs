@@ -105,6 +105,7 @@ pub use self::{
     host::{BoxFuture, File, Host, Keep, Lane, Level, Settings},
     leader::work::{holds_many_locks, written_bytes},
     machine::contents::Contents,
+    membership::KEEP_FAILED_VOTERS,
     membership::departure::{Departed, LeaveError},
     recover::{RecoverError, Recovered, Survivor},
     replica::{Error, Replica},

@@ -374,14 +374,7 @@ impl Member {
                 self.shared
                     .log(Level::Info, format_args!("This agent leads the store in term {}", leader.term));
             }
-            let successor = membership::await_roomier_voter(self).await;
-            self.shared.log(
-                Level::Warn,
-                format_args!(
-                    "This replica is short of disk space, so {} will lead the store",
-                    successor.node
-                ),
-            );
+            let successor = membership::await_successor(self).await;
             self.stop_serving();
             leader.drain().await;
             // If the transfer fails, the library starts an election.

@@ -26,11 +26,16 @@ const INVITATION_PAUSE: Duration = Duration::from_secs(5);
 /// A learner that has made no progress is not invited again for this long.
 const LEARNER_PAUSE: Duration = Duration::from_secs(30);
 
+/// While this reserved entry has a value, a failed voter is replaced only after its node has left the cluster.
+pub const KEEP_FAILED_VOTERS: &[u8] = b"\0tidings/keep-failed-voters";
+
 /// What a leader knows about the members.
 #[derive(Default)]
 pub(crate) struct Roster {
     members: Vec<Observed>,
     departure: Option<Departure>,
+    /// The voter that an operator wants to lead.
+    successor: Option<String>,
     /// The disk capacity that a majority of the voters has, counting only those that are up to date.
     pub(crate) quorum_capacity: Option<u64>,
 }
@@ -90,11 +95,39 @@ fn roomier_voter(member: &Member) -> Option<MemberState> {
     (roomy.len() > voters.count() / 2).then(|| (*best).clone())
 }
 
-/// Returns when another voter should lead, because it has more disk space.
-pub(crate) async fn await_roomier_voter(member: &Member) -> MemberState {
+fn keeps_failed_voters(member: &Member) -> bool {
+    member.machine.contents().store().get(KEEP_FAILED_VOTERS).is_some_and(|entry| !entry.value.is_empty())
+}
+
+/// Another voter that could lead right now: the one on `node`, or else the nearest.
+fn working_voter(member: &Member, node: Option<&str>) -> Option<MemberState> {
+    let (settings, roster) = (&member.shared.settings, lock(&member.roster));
+    let others = roster.members.iter().filter(|it| it.state.is_voter && it.state.node != settings.node);
+    let suitable =
+        others.filter(|it| it.is_working(settings) && node.is_none_or(|node| it.state.node == node));
+    suitable.min_by_key(|it| it.round_trip).map(|it| it.state.clone())
+}
+
+pub(crate) fn request_transfer(member: &Member, node: Option<&str>) -> Option<String> {
+    let successor = working_voter(member, node)?.node;
+    lock(&member.roster).successor = Some(successor.clone());
+    Some(successor)
+}
+
+/// Returns when another voter should lead, because an operator wants that or because it has more disk space.
+pub(crate) async fn await_successor(member: &Member) -> MemberState {
     loop {
         sleep(member.shared.settings.election_timeout_max()).await;
+        let requested = lock(&member.roster).successor.take();
+        if let Some(voter) = requested.and_then(|node| working_voter(member, Some(&node))) {
+            member.shared.log(Level::Info, format_args!("As requested, {} will lead the store", voter.node));
+            return voter;
+        }
         if let Some(voter) = roomier_voter(member) {
+            member.shared.log(
+                Level::Warn,
+                format_args!("This replica is short of disk space, so {} will lead the store", voter.node),
+            );
             return voter;
         }
     }
@@ -157,6 +190,10 @@ async fn observe(member: &Member) -> Infallible {
             let (node, silence) = (member.network.node_of(*id, node), now - history.heard);
             let is_silent = silence >= settings.current_within();
             Observed {
+                is_kept: is_voter
+                    && !is_current
+                    && keeps_failed_voters(member)
+                    && !member.shared.host.has_left(&node),
                 is_gone: settings.is_elastic && is_silent && member.shared.host.has_left(&node),
                 state: MemberState { node, replica: *id, is_voter, is_current },
                 silence,

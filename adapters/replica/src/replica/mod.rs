@@ -156,6 +156,16 @@ impl Replica {
         })
     }
 
+    /// Starts to pass the leadership to the voter on `node`, or to any other one. Returns the successor's node, or `None`
+    /// if no such voter is up to date.
+    ///
+    /// # Errors
+    /// [`Error::NotLeader`].
+    pub fn transfer_leadership(&self, node: Option<&str>) -> Result<Option<String>, Error> {
+        let member = self.member().filter(|member| member.leader().is_some()).ok_or(Error::NotLeader)?;
+        Ok(crate::membership::request_transfer(&member, node))
+    }
+
     /// What this replica has room for. A leader also considers the disks of a majority.
     #[must_use]
     pub fn room(&self) -> Room {

@@ -43,3 +43,6 @@ pub fn release_of(registry: &RegistryView, member: &str) -> Option<(u32, u32)> {
     let mut numbers = of(registry, member)?.split('.').map(str::parse);
     Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
 }
+
+/// The version of Consul whose API Tidings serves. Clients compare it with the one that they need.
+pub const CONSUL_VERSION: &str = "1.8.7";

@@ -73,6 +73,10 @@ pub(super) const ROUTES: &str = r#"
 /v1/status/redundancy | GET /v1/status/redundancy | - | 503
 /v1/operator/raft/configuration | GET /v1/operator/raft/configuration | operator:read | 404
 /v1/operator/autopilot/health | GET /v1/operator/autopilot/health | operator:read | 404
+/v1/operator/autopilot/configuration | GET /v1/operator/autopilot/configuration | operator:read | 200
+/v1/operator/autopilot/configuration | PUT /v1/operator/autopilot/configuration {} | operator:write | 200
+/v1/operator/raft/peer | DELETE /v1/operator/raft/peer?id=x | operator:write | 500
+/v1/operator/raft/transfer-leader | POST /v1/operator/raft/transfer-leader | operator:write | 500
 /v1/operator/keyring | GET /v1/operator/keyring | keyring:read | 500
 /v1/operator/keyring | POST /v1/operator/keyring {"Key":"AAAAAAAAAAAAAAAAAAAAAA=="} | keyring:write | 500
 /v1/operator/keyring | PUT /v1/operator/keyring {"Key":"AAAAAAAAAAAAAAAAAAAAAA=="} | keyring:write | 500

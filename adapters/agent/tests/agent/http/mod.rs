@@ -109,7 +109,7 @@ impl InProcessAgent {
 
 /// Without what differs from run to run.
 fn settled(value: &Value) -> Value {
-    const VOLATILE: [&str; 3] = ["CreateIndex", "ModifyIndex", "ContentHash"];
+    const VOLATILE: [&str; 2] = ["CreateIndex", "ModifyIndex"];
     match value {
         // An event: its ID is drawn.
         Value::Object(map) if map.contains_key("Payload") => {

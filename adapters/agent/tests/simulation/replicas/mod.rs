@@ -10,6 +10,7 @@ mod leaving;
 mod lifecycle;
 mod margins;
 mod monitoring;
+mod operator;
 mod renames;
 mod servers;
 mod sessions;

@@ -25,7 +25,7 @@ fn start(expects: &[u8]) -> (World, usize) {
 }
 
 /// As [`start`], and waits until the store has its full size and the key `x`.
-fn cluster(expects: &[u8], voters: usize) -> (World, usize) {
+pub(super) fn cluster(expects: &[u8], voters: usize) -> (World, usize) {
     let (mut world, client) = start(expects);
     await_voters(&mut world, voters);
     world.set(client, "x", "kept");
@@ -33,7 +33,7 @@ fn cluster(expects: &[u8], voters: usize) -> (World, usize) {
 }
 
 #[track_caller]
-fn await_voters(world: &mut World, count: usize) {
+pub(super) fn await_voters(world: &mut World, count: usize) {
     let has_size = |world: &mut World| world.healthy_voters().is_some_and(|it| it.len() == count);
     world.run_until(secs(40), &format!("there are {count} healthy voters"), has_size).unwrap();
     world.run(secs(1));

@@ -29,6 +29,8 @@ pub(super) struct Observed {
     pub(super) failure: Option<Failure>,
     /// Its node has left the cluster, and it is silent. Only an elastic leader takes that into account.
     pub(super) is_gone: bool,
+    /// It is a voter that stays one however long it is down. See [`KEEP_FAILED_VOTERS`](super::KEEP_FAILED_VOTERS).
+    pub(super) is_kept: bool,
 }
 
 impl Observed {
@@ -175,7 +177,7 @@ impl Situation<'_> {
 
     /// Gossip can be outdated, so a new ID counts only if the member does not respond.
     fn is_lost(&self, member: &Observed) -> bool {
-        member.outage() >= RESTART_GRACE
+        member.outage() >= RESTART_GRACE && !member.is_kept
             || member.is_gone
             || member.silence >= self.settings.current_within() && self.has_new_id(member)
     }

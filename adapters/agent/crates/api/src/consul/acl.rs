@@ -41,9 +41,9 @@ fn in_configuration() -> Response {
 /// Explains that nobody can log in. The status is that of any other ACL write by this client, and the body starts with the
 /// words that Consul's clients look for.
 fn reject_login(api: &ConsulApi, caller: &Caller) -> Response {
-    let advice = "without api = true in 'access', there are no auth methods or workload identities. Use a static token \
-        from `tidings token create`. For Nomad, set CONSUL_HTTP_TOKEN in the Nomad client's environment, and do not \
-        configure workload identities for Consul";
+    let advice = "Tidings has no auth methods or workload identities unless 'access' has api = true. Set that, or use a \
+        static token from `tidings token create`. For Nomad, put that token in CONSUL_HTTP_TOKEN in the Nomad client's \
+        environment, and do not configure workload identities for Consul";
     if tokens(api).is_err() {
         Response::error(StatusCode::UNAUTHORIZED, format!("ACL support disabled: {advice}"))
     } else if caller.require(Level::Write, Resource::Acl, "").is_err() {

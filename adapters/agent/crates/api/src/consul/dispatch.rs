@@ -149,6 +149,12 @@ pub(super) fn resolve(api: &ConsulApi, request: &mut Request) -> Result<&'static
     if api.config.ui && ui::has(&request.path) {
         return Err(refuse_method(request, &Method::GET).unwrap_or_else(|| ui::answer(&request.path)));
     }
+    if matches!(&*request.path, "/ui" | "/ui/") {
+        return Err(Response::error(
+            StatusCode::NOT_FOUND,
+            "The web UI is off. Start the agent with -ui to turn it on.",
+        ));
+    }
     let Some((endpoint, argument)) = routes::find(&request.path) else {
         return Err(Response::new(StatusCode::NOT_FOUND, Body::Empty));
     };

@@ -10,7 +10,7 @@
 //! | `dispatch` | finds the route, authorizes the request, and handles caching and blocking queries |
 //! | `parameters` | the parameters and headers of Consul that are rejected by name |
 //! | `authorize` | permission checks that handlers make after they have read a request |
-//! | `agent`, `catalog`, `query`, `acl`, `acl_blocking`, `events`, `status`, `servers` | handlers, by feature |
+//! | `agent`, `catalog`, `query`, `acl`, `acl_blocking`, `events`, `status`, `servers`, `raft`, `operator` | handlers, by feature |
 //! | `event_log`, `history` | recent events and changes, which only this API keeps |
 //! | `store` | passes requests to the store, and serves the forwarded requests that the store passes back |
 //! | `remote_dc`, `gateway_server` | sends requests to remote datacenters, and serves theirs |
@@ -28,6 +28,7 @@ mod events;
 pub mod fuzz;
 mod gateway_server;
 mod history;
+mod operator;
 mod parameters;
 pub mod query;
 mod raft;

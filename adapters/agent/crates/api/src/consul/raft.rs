@@ -112,14 +112,19 @@ fn servers(api: &ConsulApi, report: &ReplicaReport, describe: impl Fn(&ReplicaRo
 
 /// Adds a node's ID and address to its entry.
 fn identified(api: &ConsulApi, node: &str, mut server: Value) -> Value {
+    [server["ID"], server["Address"]] = id_and_address(api, node).map(Value::from);
+    server
+}
+
+/// Each is empty if it is unknown.
+pub(super) fn id_and_address(api: &ConsulApi, node: &str) -> [String; 2] {
     let (catalog, view) = (api.catalog.snapshot(), api.control.node().view());
-    server["ID"] = catalog.node(node).and_then(|it| it.info()).map_or("", |info| &info.id).into();
+    let id = catalog.node(node).and_then(|it| it.info()).map_or("", |info| &info.id);
     // Scripts compare it with `/v1/status/leader`.
     let address = if api.registry.consul.is_on {
         servers::address(api, node)
     } else {
         view.get(node).map(|it| it.addr())
     };
-    server["Address"] = address.map(|it| it.to_string()).unwrap_or_default().into();
-    server
+    [id.to_owned(), address.map(|it| it.to_string()).unwrap_or_default()]
 }

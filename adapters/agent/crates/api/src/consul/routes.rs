@@ -17,7 +17,7 @@ use super::api::ConsulApi;
 use super::catalog::{self, coordinates, overview, registration};
 use super::parameters::{ACL, SEGMENT, Unsupported};
 use super::query::{self, execution};
-use super::{acl, acl_blocking, events, raft, status, store, unsupported};
+use super::{acl, acl_blocking, events, operator, raft, status, store, unsupported};
 
 type Handler = for<'a> fn(&'a ConsulApi, &'a Request) -> Pin<Box<dyn Future<Output = Response> + Send + 'a>>;
 
@@ -170,6 +170,9 @@ const ROUTES: &[Endpoint] = &[
     route!(ANY "/v1/status/redundancy", Nothing, status::redundancy),
     route!(GET "/v1/operator/raft/configuration", Read(Operator), raft::configuration),
     route!(GET "/v1/operator/autopilot/health", Read(Operator), raft::health),
+    route!(ANY "/v1/operator/autopilot/configuration", InHandler, operator::autopilot),
+    route!(DELETE "/v1/operator/raft/peer", Write(Operator), operator::remove_peer),
+    route!(POST "/v1/operator/raft/transfer-leader", Write(Operator), operator::transfer_leader),
     route!(ANY "/v1/operator/keyring", InHandler, keyring::keyring),
     route!(GET "/v1/coordinate/nodes", Sees(&[Node]), coordinates::nodes)
         .scanning(|_| Watch::Nodes)

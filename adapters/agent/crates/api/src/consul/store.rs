@@ -15,8 +15,8 @@ use tidings_replica::BoxFuture;
 
 use super::api::ConsulApi;
 use super::catalog::txn;
-use super::dispatch;
 use super::query::{self, replication};
+use super::{dispatch, operator};
 
 pub(super) async fn call(api: &ConsulApi, http: &Request) -> Result<Response, ApiError> {
     let gate = api.control.gate();
@@ -106,6 +106,7 @@ impl Extension for ConsulApi {
             || replication::is_change(request)
             || asks_store_host(request)
             || Acls::accepts(request)
+            || operator::is_for_leader(request)
     }
 
     fn validate(&self, request: &mut Request) -> Result<(), Response> {
@@ -141,7 +142,9 @@ impl Extension for ConsulApi {
                 return Ok(dispatch::answer(self, http).await);
             }
             http.caller = self.control.gate().identify(http.credentials);
-            let handler = if http.path == "/v1/query" {
+            let handler = if operator::is_for_leader(&http) {
+                boxed(operator::execute(backend, &http))
+            } else if http.path == "/v1/query" {
                 boxed(query::queries(self, &http))
             } else {
                 boxed(query::query(self, &http))

@@ -160,6 +160,11 @@ impl Replicated {
         status.advert.is_elastic && status.voters == [node]
     }
 
+    /// See [`Replica::transfer_leadership`].
+    pub fn transfer_leadership(&self, node: Option<&str>) -> Result<Option<String>, StoreError> {
+        Ok(self.replica.transfer_leadership(node)?)
+    }
+
     pub(super) fn is_leading(&self) -> bool {
         self.advert().leads.is_some()
     }

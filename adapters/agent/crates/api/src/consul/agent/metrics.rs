@@ -23,7 +23,15 @@ pub(crate) async fn metrics(api: &ConsulApi, request: &Request) -> Response {
         return prometheus(api, request).await;
     }
     let timestamp = env::now().format("%Y-%m-%d %H:%M:%S +0000 UTC").to_string();
-    Response::json(family::to_json(&collect(api, &request.caller).await, &timestamp))
+    let mut all = family::to_json(&collect(api, &request.caller).await, &timestamp);
+    // Monitoring for Consul watches this gauge for leaks. Without a garbage collector, resident memory is its equivalent.
+    if api.registry.consul.is_on
+        && let Some((gauges, bytes)) =
+            all["Gauges"].as_array_mut().zip(tidings_agent_runtime::os::resident_bytes())
+    {
+        gauges.push(serde_json::json!({"Name": "consul.runtime.alloc_bytes", "Value": bytes, "Labels": {}}));
+    }
+    Response::json(all)
 }
 
 pub(crate) async fn prometheus(api: &ConsulApi, request: &Request) -> Response {

@@ -1,6 +1,7 @@
 //! `/v1/agent/...`: the agent itself and the cluster it is in
 //! (`adapters/agent/docs/http.md#agent`).
 
+mod content_hash;
 pub(crate) mod control;
 pub(crate) mod host;
 pub(crate) mod keyring;
@@ -34,8 +35,7 @@ use super::authorize;
 use super::catalog::reading::ListFilter;
 use crate::control_api::{revision, stats};
 
-/// The version of Consul whose API this is. Clients compare it with the one that they need.
-pub(super) const VERSION: &str = "1.8.7";
+pub(super) const VERSION: &str = tidings_agent_runtime::version::CONSUL_VERSION;
 /// The `build` tag of members: version, colon, revision.
 const BUILD: &str = "1.8.7:";
 
@@ -163,6 +163,10 @@ fn member(api: &ConsulApi, member: &Member, overrides: &[(&str, &str)]) -> Value
         ("id", info.map_or("", |it| &it.id)),
     ] {
         tags.entry(key).or_insert_with(|| json!(value));
+    }
+    // Without it, `consul members` has an empty column, and scripts take the next one for it.
+    if api.registry.consul.is_on {
+        tags.entry("vsn").or_insert_with(|| json!("2"));
     }
     tags.extend(overrides.iter().map(|&(key, value)| (key.to_owned(), json!(value))));
     let versions = member.identity().versions;

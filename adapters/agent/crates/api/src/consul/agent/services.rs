@@ -2,7 +2,6 @@
 //! (`adapters/agent/docs/http.md#services`).
 
 use std::collections::{BTreeMap, HashMap};
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use http::StatusCode;
 use serde_json::{Value, json};
@@ -240,7 +239,7 @@ pub(crate) async fn service(api: &ConsulApi, request: &Request) -> Result<Respon
         let Some(mut value) = one(api, &request.caller, id)? else {
             return Err(Response::error(StatusCode::NOT_FOUND, format!("unknown service ID: {id}")));
         };
-        let hash = content_hash(&value);
+        let hash = super::content_hash::of(&value);
         let over = match &waiting {
             Some((known, end)) if *known == hash => {
                 !matches!(tokio::time::timeout_at(*end, changed.changed()).await, Ok(Ok(())))
@@ -252,13 +251,6 @@ pub(crate) async fn service(api: &ConsulApi, request: &Request) -> Result<Respon
             return Ok(Response::json(value).with("x-consul-contenthash", hash));
         }
     }
-}
-
-/// A hash of an instance's JSON, stable within this process.
-fn content_hash(value: &Value) -> String {
-    let mut hasher = DefaultHasher::new();
-    value.to_string().hash(&mut hasher);
-    format!("{:016x}", hasher.finish())
 }
 
 /// The current state of the selected local checks. The node has more recent output than the catalog.
