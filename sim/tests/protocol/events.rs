@@ -142,7 +142,7 @@ fn no_forged_time_parts_those_who_received_it_from_those_who_did_not() {
     }
 }
 
-/// Seed 7700 of the simulator's mixed faults: it followed what it refused, alone.
+/// A member whose clock followed a rejected time would drop all later events as too old.
 #[test]
 fn a_forged_time_that_is_refused_makes_no_member_deaf() {
     for forged in [(1 << 63) + 1, 3 << 62] {

@@ -103,7 +103,7 @@ fn a_leave_of_a_living_node_is_contradicted() {
 #[test]
 fn a_member_that_is_stuck_in_leaving_is_queried() {
     // Only n2 receives the leave; what it passes on is lost, and the others hold an equal time. No push/pull
-    // distinguishes the two. (Seed 611 of the simulator's mixed faults, once.)
+    // distinguishes the two.
     let plan = Cluster::lan(3).configure(|_, config| {
         config.push_pull.interval = Some(secs(2));
         // Digests would repair it.

@@ -38,6 +38,8 @@ macro_rules! client {
     };
 }
 
+pub(super) use client;
+
 /// All commands, sorted by name. `help.rs` has the groups in which they are listed.
 pub(super) const COMMANDS: &[Command] = &[
     client!(

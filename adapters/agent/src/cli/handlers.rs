@@ -32,7 +32,7 @@ pub(crate) async fn list(flags: ListFlags, terminal: &mut Terminal<'_>) -> Resul
     let HandlerList { handlers } = call(&flags.rpc, terminal, "handlers", Map::new()).await?;
     let row = |it: &Report| vec![it.filter.clone(), title(it), it.counts.to_string()];
     let rows: Vec<Vec<String>> = handlers.iter().map(row).collect();
-    format.list(terminal, &handlers, &rows)
+    format.list(terminal, &handlers, "EVENTS HANDLER RUNS", &rows)
 }
 
 #[derive(Debug, Parser)]

@@ -7,6 +7,7 @@ use std::io;
 use std::os::fd::AsFd as _;
 use std::os::unix::fs::FileTypeExt as _;
 
+use tidings_agent_command::style::{self, Style};
 use tidings_agent_command::terminal::Terminal;
 use tidings_agent_runtime::util::quote::Quoted;
 use tidings_agent_runtime::util::spelling::did_you_mean;
@@ -25,6 +26,19 @@ const GROUPS: &[(&str, &str)] = &[
     ("Migration from Consul", "migrate"),
     ("Blued-compatible apps", "apps routers sync"),
 ];
+/// What other programs call a command, and its name here.
+const SYNONYMS: &[(&str, &str)] = &[
+    ("kv set", "kv put"),
+    ("kv ls", "kv list"),
+    ("kv rm", "kv delete"),
+    ("kv del", "kv delete"),
+    ("status", "doctor"),
+    ("logs", "monitor"),
+    ("log", "monitor"),
+    ("start", "agent"),
+    ("stop", "leave"),
+];
+
 const OTHERS: &str = "Other";
 
 /// Exit status when there is no such command, or none was given.
@@ -86,6 +100,14 @@ pub(super) fn without_command(
         }
     };
     match (unknown, requested) {
+        (Some(name), _) if style::is_interactive() => {
+            let text = format!(
+                "{}: {}\nRun `tidings help` to list all commands.",
+                Style::Red.paint("Error"),
+                unknown_command(&name)
+            );
+            print_stderr(terminal, &text, NO_COMMAND)
+        }
         // After the list, so that it has not scrolled out of sight.
         (Some(name), _) => print_stderr(terminal, &format!("{list}\n{}", unknown_command(&name)), NO_COMMAND),
         (None, Some(stream)) => print(terminal, stream, &list),
@@ -95,8 +117,11 @@ pub(super) fn without_command(
 
 /// The error for an unknown command, with a suggestion.
 fn unknown_command(name: &str) -> String {
+    if let Some((_, meant)) = SYNONYMS.iter().find(|(synonym, _)| *synonym == name) {
+        return format!("Unknown command {}; did you mean {meant}?", Quoted(name));
+    }
     let names = COMMANDS.iter().flat_map(|command| [command.name, first_word(command)]);
-    format!("Unknown command {}{}", Quoted(name), did_you_mean(name, "", names.chain(["help"])))
+    format!("Unknown command {}{}", Quoted(name), did_you_mean(name, "", names.chain(["help", "consul"])))
 }
 
 fn first_word(command: &Command) -> &'static str {
@@ -123,9 +148,10 @@ fn usage() -> String {
     for (heading, commands) in grouped() {
         let mut summaries = Vec::from_iter(commands.into_iter().map(summary));
         summaries.dedup();
-        let _ = write!(text, "\n  {heading}\n{}", rows(summaries, width));
+        let _ = write!(text, "\n  {}\n{}", Style::Bold.paint(heading), rows(summaries, width));
     }
-    text + "\nRun `tidings help COMMAND` for details on a command and its flags.\n"
+    text + "\n`tidings consul` accepts Consul's commands, for existing scripts.\n"
+        + "\nRun `tidings help COMMAND` for details on a command and its flags.\n"
 }
 
 /// The usage of the commands whose names begin with `family`, such as `kv `.
@@ -147,7 +173,7 @@ fn summary(command: &Command) -> (&'static str, &'static str) {
     }
 }
 
-fn rows(commands: Vec<(&str, &str)>, width: usize) -> String {
+pub(super) fn rows(commands: Vec<(&str, &str)>, width: usize) -> String {
     commands.iter().map(|(name, synopsis)| format!("    {name:<width$}    {synopsis}\n")).collect()
 }
 
@@ -164,6 +190,7 @@ mod tests {
             ("x", "Unknown command \"x\""),
             ("kv gte", "Unknown command \"kv gte\"; did you mean kv get?"),
             ("sessions", "Unknown command \"sessions\"; did you mean session?"),
+            ("kv set", "Unknown command \"kv set\"; did you mean kv put?"),
             ("hlep", "Unknown command \"hlep\"; did you mean help?"),
         ] {
             assert_eq!(unknown_command(word), expected);

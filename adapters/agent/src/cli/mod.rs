@@ -5,6 +5,7 @@
 mod catalog;
 mod commands;
 mod complete;
+mod consul;
 mod consul_commands;
 mod doctor;
 #[cfg(test)]
@@ -33,9 +34,9 @@ use std::pin::{Pin, pin};
 use clap::Parser;
 use tidings_agent_command::flags;
 use tidings_agent_command::flags::{FlagError, FlagStyle, Order};
+use tidings_agent_command::style::{self, Style};
 use tidings_agent_command::terminal::{Failure, Terminal, without_control_characters};
-use tidings_agent_runtime::util::flag_syntax::is_named_consul;
-use tidings_agent_runtime::util::flag_syntax::with_plain_dash;
+use tidings_agent_runtime::util::flag_syntax::{is_consul_command, is_named_consul, with_plain_dash};
 use tidings_client::protocol::error_text;
 
 use self::commands::COMMANDS;
@@ -66,6 +67,7 @@ const NOTHING_FOUND: u8 = 2;
 pub fn run_process() -> u8 {
     let args: Vec<OsString> = std::env::args_os().skip(1).collect();
     let env = |name: &str| std::env::var(name).ok();
+    style::detect();
     let serf_help = if help::is_stderr_captured() { Stream::Stderr } else { Stream::Stdout };
     dispatch(
         &args,
@@ -92,11 +94,18 @@ fn dispatch(args: &[OsString], serf_help: Stream, terminal: &mut Terminal<'_>) -
     if let Some(outcome) = guard::dispatch(args) {
         return u8::from(outcome.is_err());
     }
+    let consul_args = args.strip_prefix(&[OsString::from("consul")]);
+    let args = consul_args.unwrap_or(args);
+    if (consul_args.is_some() || is_named_consul())
+        && let Some(status) = consul::run(args, consul_args.is_none(), terminal)
+    {
+        return status;
+    }
     match args.split_first() {
-        Some((first, words)) if first == "help" => return help::run(words, terminal),
-        Some((first, words @ [_, ..])) if first == "validate" && is_named_consul() => {
-            return translation::validate(words);
+        Some((first, [second])) if first == "help" && second == "consul" => {
+            return help::print(terminal, Stream::Stdout, &consul::usage());
         }
+        Some((first, words)) if first == "help" => return help::run(words, terminal),
         Some((first, words)) if first == complete::NAME => return complete::run(words, terminal),
         _ => {}
     }
@@ -123,6 +132,9 @@ fn dispatch(args: &[OsString], serf_help: Stream, terminal: &mut Terminal<'_>) -
         return help::print(terminal, stream, &(command.usage)());
     }
     if args[..position].iter().any(starts_with_dash) {
+        if style::is_interactive() {
+            return brief_usage("flags must come after the command", &(command.usage)(), terminal);
+        }
         let text = format!(
             "{}\nInvalid flags before the subcommand. If these flags are for\n\
              the subcommand, please put them after the subcommand.",
@@ -198,6 +210,9 @@ fn run_client<F: Parser>(
             warn_of_late_flags(flag_style, F::command, words, terminal);
             block_on(pin!(run(flags, terminal)))
         }
+        Err(FlagError(Some(message))) if style::is_interactive() => {
+            return brief_usage(&message, &flags::usage::<F>(), terminal);
+        }
         Err(FlagError(message)) => {
             let status = report(flag_style, Failure::Usage(None), flags::usage::<F>, terminal);
             // After the usage, so that it has not scrolled out of sight.
@@ -231,6 +246,16 @@ fn block_on(command: Pin<&mut dyn Future<Output = Result<u8, Failure>>>) -> Resu
     runtime.map_err(|error| Failure::because("Cannot start the async runtime", error))?.block_on(command)
 }
 
+/// Prints a usage error for a person, to whom the full usage would hide it.
+fn brief_usage(message: &str, usage: &str, terminal: &mut Terminal<'_>) -> u8 {
+    let (message, synopsis) = (without_control_characters(message), usage.lines().next().unwrap_or_default());
+    print_stderr(
+        terminal,
+        &format!("{}: {message}\n{synopsis}\nAdd -help to see all flags.", Style::Red.paint("Error")),
+        1,
+    )
+}
+
 /// Prints why a command failed, and returns the exit status.
 fn report(flag_style: FlagStyle, failure: Failure, usage: fn() -> String, terminal: &mut Terminal<'_>) -> u8 {
     let (mut status, mut hint) = (1, None);
@@ -241,8 +266,11 @@ fn report(flag_style: FlagStyle, failure: Failure, usage: fn() -> String, termin
             line
         }
         Failure::Nothing(line) => {
-            status = NOTHING_FOUND;
+            status = if is_consul_command() { 1 } else { NOTHING_FOUND };
             line
+        }
+        Failure::Usage(Some(message)) if style::is_interactive() => {
+            return brief_usage(message, &usage(), terminal);
         }
         Failure::Usage(None) => usage(),
         // Serf prints the message first, where the usage pushes it out of sight.
@@ -254,12 +282,12 @@ fn report(flag_style: FlagStyle, failure: Failure, usage: fn() -> String, termin
         Failure::Silent | Failure::Output => return 1,
     };
     let text = without_control_characters(&text);
-    match flag_style {
+    let shown = text.strip_prefix("Error").map_or(text.clone(), |rest| Style::Red.paint("Error") + rest);
+    if flag_style == FlagStyle::Serf && !is_consul_command() {
         // A closed output cannot be reported.
-        FlagStyle::Serf => _ = terminal.line(&text),
-        FlagStyle::Own | FlagStyle::Verbatim | FlagStyle::NameThenVerbatim => {
-            _ = print_stderr(terminal, &text, status)
-        }
+        _ = terminal.line(&shown);
+    } else {
+        print_stderr(terminal, &shown, status);
     }
     match hint.or_else(|| hint_for_rpc_key(&text)) {
         Some(advice) => print_stderr(terminal, &format!("Hint: {advice}"), status),

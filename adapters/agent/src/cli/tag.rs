@@ -38,8 +38,12 @@ fn collect(texts: &[String], what: &str, advice: &str) -> Result<BTreeMap<String
     let mut pairs = BTreeMap::new();
     for text in texts {
         let (key, value) = text.split_once('=').filter(|(key, _)| !key.is_empty()).ok_or_else(|| {
-            let how = if what == "tag" { "" } else { ": it must be KEY=VALUE" };
-            Failure::Line(format!("Error: Invalid {what}: '{text}'{how}"))
+            let error = format!("Error: Invalid {what}: '{text}'");
+            if what == "tag" {
+                Failure::Hinted(error, "a tag has the form KEY=VALUE, as in role=web")
+            } else {
+                Failure::Line(format!("{error}: it must be KEY=VALUE"))
+            }
         })?;
         if pairs.insert(key.to_owned(), value.to_owned()).is_some_and(|before| before != value) {
             return Err(Failure::Line(format!("Error: Invalid {what}: '{key}' is given twice{advice}")));

@@ -364,5 +364,5 @@ pub(crate) async fn list(flags: ListFlags, terminal: &mut Terminal<'_>) -> Resul
         vec![token.name.clone(), grants.unwrap_or_else(|| "-".to_owned()), expiry(token)]
     };
     let rows: Vec<_> = typed::<Vec<TokenInfo>>(&tokens)?.iter().map(row).collect();
-    format.list(terminal, &tokens, &rows)
+    format.list(terminal, &tokens, "NAME GRANTS EXPIRY", &rows)
 }

@@ -286,10 +286,6 @@ impl TokenCache {
         }
         state.missing.clear();
     }
-
-    pub fn token_count(&self) -> usize {
-        lock(&self.state).entries.len()
-    }
 }
 
 impl State {
@@ -377,7 +373,7 @@ mod tests {
         let streaming = cache.get(hash(0)).unwrap();
         for number in 3..50_000 {
             cache.apply(found(number));
-            assert!(cache.get(hash(1)).is_ok() && cache.token_count() <= TOKENS_MAX);
+            assert!(cache.get(hash(1)).is_ok() && lock(&cache.state).entries.len() <= TOKENS_MAX);
         }
         assert!(!streaming.is_replaced() && cache.needs_fetch(hash(2)));
     }

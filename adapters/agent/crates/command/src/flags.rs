@@ -148,6 +148,7 @@ fn find<'a>(command: &'a Command, name: &str) -> Option<(&'a str, bool)> {
 
 fn unknown_flag(command: &Command, name: &str) -> String {
     let advice = match name {
+        "json" if find(command, "format").is_some() => "; did you mean -format=json?".to_owned(),
         "ca-path" if find(command, "http-ca-file").is_some() => "; did you mean -http-ca-file?".to_owned(),
         _ => did_you_mean(name, "-", command.get_arguments().filter_map(Arg::get_long)),
     };

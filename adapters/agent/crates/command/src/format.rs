@@ -33,12 +33,13 @@ impl Format {
         self,
         terminal: &mut Terminal<'_>,
         value: &impl Serialize,
+        headings: &str,
         rows: &[Vec<String>],
     ) -> Result<u8, Failure> {
         if self == Format::Text && rows.is_empty() {
             return Ok(0);
         }
-        self.print(terminal, value, || table::render(rows))
+        self.print(terminal, value, || table::sorted(headings, rows))
     }
 
     /// Writes a result, and gives the exit status.

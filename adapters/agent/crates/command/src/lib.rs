@@ -11,5 +11,6 @@ pub mod format;
 pub mod interrupt;
 pub mod json;
 pub mod signals;
+pub mod style;
 pub mod table;
 pub mod terminal;

@@ -2,11 +2,39 @@
 
 use tidings_agent_runtime::util::quote::EscapedText;
 
+use crate::style::{self, Style};
+
+/// Like [`render`], but on a terminal with headings, which are separated by spaces, and with a colored `STATUS` column.
+pub fn with_headings(headings: &str, rows: &[Vec<String>]) -> String {
+    let Some(columns) = rows.iter().map(Vec::len).max().filter(|_| style::is_interactive()) else {
+        return render(rows);
+    };
+    let headings: Vec<String> = headings.split(' ').take(columns).map(str::to_owned).collect();
+    let status = headings.iter().position(|it| it == "STATUS");
+    layout(&[&[headings], rows].concat(), |row, column, cell| match row {
+        0 => Some(Style::Bold),
+        _ => (Some(column) == status).then(|| Style::of_status(cell)),
+    })
+}
+
+/// Like [`with_headings`], for rows whose order means nothing. On a terminal, they are sorted.
+pub fn sorted(headings: &str, rows: &[Vec<String>]) -> String {
+    let mut rows = rows.to_vec();
+    if style::is_interactive() {
+        rows.sort();
+    }
+    with_headings(headings, &rows)
+}
+
 /// Renders rows in left-aligned columns with two spaces between them.
 ///
 /// Every cell but a row's last is padded to its column's width. The output is trimmed, as in Serf's commands, so
 /// trailing empty cells stay padded except in the last row. Cells are escaped, since names and tags are untrusted.
 pub fn render(rows: &[Vec<String>]) -> String {
+    layout(rows, |_, _, _| None)
+}
+
+fn layout(rows: &[Vec<String>], style_of: impl Fn(usize, usize, &str) -> Option<Style>) -> String {
     let tame = |cell: &String| EscapedText(cell).to_string();
     let rows: Vec<Vec<String>> = rows.iter().map(|row| row.iter().map(tame).collect()).collect();
     let mut widths = Vec::new();
@@ -17,9 +45,11 @@ pub fn render(rows: &[Vec<String>]) -> String {
         }
     }
     let mut text = String::new();
-    for row in &rows {
+    for (number, row) in rows.iter().enumerate() {
         for (index, cell) in row.iter().enumerate() {
-            text.push_str(cell);
+            text.push_str(
+                style_of(number, index, cell).map(|style| style.paint(cell)).as_ref().unwrap_or(cell),
+            );
             if index + 1 < row.len() {
                 let padding = widths[index] - cell.chars().count() + 2;
                 text.extend(std::iter::repeat_n(' ', padding));

@@ -64,7 +64,12 @@ impl Terminal<'_> {
 
     /// Prints a warning on stderr, ignoring write errors.
     pub fn warn(&mut self, text: impl std::fmt::Display) {
-        let _ = writeln!(self.stderr, "Warning: {}", without_control_characters(&text.to_string()));
+        let _ = writeln!(
+            self.stderr,
+            "{} {}",
+            crate::style::Style::Yellow.paint("Warning:"),
+            without_control_characters(&text.to_string())
+        );
     }
 
     /// Warns of positional arguments to a read-only command. Serf ignores them.

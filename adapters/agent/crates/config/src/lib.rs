@@ -39,6 +39,7 @@ pub use self::definitions::{Defined, Definition, DefinitionKind};
 pub use self::dns::{DnsConfig, ServiceTtl, Soa, Truncation};
 pub use self::error::ConfigError;
 pub use self::input::file::parse_as;
+pub use self::input::file::problem_count;
 pub use self::input::flags::{FlagError, Flags};
 pub use self::input::flags::{Invocation, RejectedFlags};
 pub use self::input::hcl;

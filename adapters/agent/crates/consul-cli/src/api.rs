@@ -1,5 +1,6 @@
 //! Requests, and the input and output that several commands share.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read};
 
@@ -8,7 +9,10 @@ use http::Method;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::ser::PrettyFormatter;
-use tidings_agent_command::connection::web::{ApiFlags, HttpClient, REQUEST_TIMEOUT, Reply, RequestError};
+use tidings_agent_command::connection::web::{
+    ApiFlags, HttpClient, REQUEST_TIMEOUT, Reply, RequestError, part,
+};
+use tidings_agent_command::table;
 use tidings_agent_command::terminal::{Context as _, Failure, Terminal, no_words};
 use tidings_agent_runtime::util::errors::reason;
 
@@ -35,7 +39,7 @@ impl Common {
     }
 }
 
-pub(crate) struct Api(HttpClient);
+pub(crate) struct Api(pub(crate) HttpClient);
 
 pub(crate) fn failed((RequestError::Unavailable(why) | RequestError::Refused(why)): RequestError) -> Failure {
     Failure::because("Error", why)
@@ -101,4 +105,24 @@ pub(crate) fn pair(text: &str) -> Result<(String, String), &'static str> {
 
 pub(crate) fn format(text: &str) -> Result<String, &'static str> {
     ["pretty", "json"].contains(&text).then(|| text.to_owned()).ok_or("expected pretty or json")
+}
+
+/// Prints rows below their headings, which are separated by spaces.
+pub(crate) fn print_table(
+    headings: &str,
+    rows: impl Iterator<Item = Vec<String>>,
+    terminal: &mut Terminal<'_>,
+) -> Result<u8, Failure> {
+    let all: Vec<_> = [headings.split(' ').map(str::to_owned).collect()].into_iter().chain(rows).collect();
+    terminal.line(table::render(&all)).map(|()| 0)
+}
+
+pub(crate) fn joined(pairs: &BTreeMap<String, String>, separator: &str) -> String {
+    pairs.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(separator)
+}
+
+/// A query string with the parameters that have a value.
+pub(crate) fn query<'a>(parameters: impl IntoIterator<Item = (&'a str, Option<String>)>) -> String {
+    let encode = |(name, value): (&str, Option<String>)| Some(format!("{name}={}", part(&value?)));
+    format!("?{}", parameters.into_iter().filter_map(encode).collect::<Vec<_>>().join("&"))
 }

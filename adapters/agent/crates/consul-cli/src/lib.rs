@@ -18,4 +18,8 @@ macro_rules! flags {
 }
 
 pub mod acl;
+pub mod agent;
 mod api;
+pub mod catalog;
+pub mod members;
+pub mod operator;

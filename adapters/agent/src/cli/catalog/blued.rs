@@ -44,7 +44,9 @@ pub(crate) async fn apps(flags: AppsFlags, terminal: &mut Terminal<'_>) -> Resul
         let provides = format!("provides: {}", app.providers.join(","));
         vec![app.addr.clone(), provides, format!("consumes: {}", app.consumers.join(","))]
     };
-    format.print(terminal, &apps, || table::render(&apps.iter().map(row).collect::<Vec<_>>()))
+    format.print(terminal, &apps, || {
+        table::sorted("APP PROVIDES CONSUMES", &apps.iter().map(row).collect::<Vec<_>>())
+    })
 }
 
 #[derive(Debug, Parser)]
@@ -64,5 +66,5 @@ pub(crate) async fn routers(flags: RoutersFlags, terminal: &mut Terminal<'_>) ->
     let rows = routers.iter().flat_map(|router| {
         router.addrs.iter().map(|it| vec![router.service.clone(), it.node.clone(), it.addr.clone()])
     });
-    format.print(terminal, &routers, || table::render(&rows.collect::<Vec<_>>()))
+    format.print(terminal, &routers, || table::sorted("SERVICE NODE ADDRESS", &rows.collect::<Vec<_>>()))
 }

@@ -72,7 +72,13 @@ impl Report {
         let known = client.get_as("/v1/agent/checks").await?;
         let mut checks = Vec::new();
         for id in &words {
-            checks.extend(of(&known, id)?);
+            let found = of(&known, id);
+            if matches!(found, Err(Failure::Nothing(_)))
+                && client.get(&format!("/v1/agent/service/{}", part(id))).await.is_ok()
+            {
+                return Err(Failure::Nothing(no_ttl_check(id)));
+            }
+            checks.extend(found?);
         }
         for id in checks {
             let path = format!("/v1/agent/check/{verb}/{}?note={}", part(id), part(&note));
@@ -98,11 +104,15 @@ fn of<'a>(known: &'a BTreeMap<String, Check>, id: &str) -> Result<Vec<&'a str>, 
     let reported: Vec<&str> =
         of_service.filter(|(_, check)| check.kind == "ttl").map(|(id, _)| id.as_str()).collect();
     if reported.is_empty() {
-        let why = "it has no TTL check, and only TTL checks can be updated with this command; to add one, register \
-                   the service with -ttl";
-        return Err(Failure::Line(format!("Error: service '{}': {why}", EscapedText(id))));
+        return Err(Failure::Line(no_ttl_check(id)));
     }
     Ok(reported)
+}
+
+fn no_ttl_check(service: &str) -> String {
+    let why = "it has no TTL check, and only TTL checks can be updated with this command; to add one, register \
+               the service with -ttl";
+    format!("Error: service '{}': {why}", EscapedText(service))
 }
 
 #[cfg(test)]

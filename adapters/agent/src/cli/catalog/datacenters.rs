@@ -38,5 +38,10 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         let distance = if it.state == "up" { format!("{} ms", it.round_trip) } else { "-".to_owned() };
         vec![it.name.clone(), it.state.clone(), distance, it.gateways.join(",")]
     };
-    format.print(terminal, &answer, || table::render(&answer.datacenters.iter().map(row).collect::<Vec<_>>()))
+    format.print(terminal, &answer, || {
+        table::with_headings(
+            "DATACENTER STATUS RTT GATEWAYS",
+            &answer.datacenters.iter().map(row).collect::<Vec<_>>(),
+        )
+    })
 }

@@ -45,7 +45,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
             rows.push(row(check));
         }
     }
-    let status = format.list(terminal, &found, &rows)?;
+    let status = format.list(terminal, &found, "NODE CHECK STATUS SERVICE OUTPUT", &rows)?;
     // For JSON, the empty list is answer enough.
     if let ([name], [], Format::Text) = (flags.words.as_slice(), rows.as_slice(), format) {
         check_service(&client, name).await?;

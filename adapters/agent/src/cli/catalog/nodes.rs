@@ -42,6 +42,6 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         vec![node.name, node.address, node.datacenter, status.to_owned()]
     };
     let rows: Vec<_> = typed::<Vec<Node>>(&nodes)?.into_iter().map(row).collect();
-    terminal.line(table::render(&rows))?;
+    terminal.line(table::sorted("NODE ADDRESS DATACENTER STATUS", &rows))?;
     Ok(0)
 }

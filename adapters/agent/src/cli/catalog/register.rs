@@ -134,7 +134,13 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         }
         _ => return Err(Failure::Usage(Some("Specify either a file or -name."))),
     };
-    for definition in definitions {
+    for mut definition in definitions {
+        if definition.kind == DefinitionKind::Service {
+            set_default_address(
+                &mut definition.body,
+                &terminal.variable(&["EXTERNAL_IP"]).unwrap_or_default(),
+            );
+        }
         definition.register(&client, terminal).await?;
     }
     Ok(0)
@@ -147,7 +153,7 @@ fn has_port(address: &str) -> bool {
 }
 
 /// A service or a standalone check that is ready to be sent to the agent.
-struct Pending {
+pub(crate) struct Pending {
     kind: DefinitionKind,
     /// Its file and key, for errors. `None` if it comes from flags.
     place: Option<String>,
@@ -155,11 +161,12 @@ struct Pending {
 }
 
 impl Pending {
-    async fn register(mut self, client: &HttpClient, terminal: &mut Terminal<'_>) -> Result<(), Failure> {
+    pub(crate) async fn register(
+        self,
+        client: &HttpClient,
+        terminal: &mut Terminal<'_>,
+    ) -> Result<(), Failure> {
         let kind = if self.kind == DefinitionKind::Service { "service" } else { "check" };
-        if self.kind == DefinitionKind::Service {
-            set_default_address(&mut self.body, &terminal.variable(&["EXTERNAL_IP"]).unwrap_or_default());
-        }
         let name =
             self.body.as_object().into_iter().flatten().find(|(key, _)| key.eq_ignore_ascii_case("name"));
         let name = EscapedText(name.and_then(|(_, name)| name.as_str()).unwrap_or_default());
@@ -185,7 +192,11 @@ fn set_default_address(service: &mut Value, address: &str) {
 }
 
 /// The definitions in a file, if all of them can be registered.
-async fn read(file: &str, client: &HttpClient, terminal: &mut Terminal<'_>) -> Result<Vec<Pending>, Failure> {
+pub(crate) async fn read(
+    file: &str,
+    client: &HttpClient,
+    terminal: &mut Terminal<'_>,
+) -> Result<Vec<Pending>, Failure> {
     let definitions = stanzas(file)?;
     let defined =
         Defined::read(&definitions, Allowed::ALL).map_err(|error| Failure::Line(error.to_string()))?;
@@ -211,7 +222,7 @@ async fn find_refusal(defined: &Defined, client: &HttpClient) -> Option<String> 
     if let Some(why) = defined.api_rejection() {
         return Some(why);
     }
-    let script = defined.checks.values().find(|check| check.probe.kind() == "script");
+    let script = defined.checks.values().find(|check| matches!(check.probe.kind(), "script" | "docker"));
     if let Some(check) = script.filter(|_| agent["DebugConfig"]["EnableRemoteScriptChecks"] == false) {
         return Some(format!("check \"{}\": {SCRIPTS_OFF}", check.id));
     }
@@ -243,12 +254,20 @@ async fn find_refusal(defined: &Defined, client: &HttpClient) -> Option<String> 
 }
 
 /// The definitions in a file. Services come first, because a check may refer to one.
-fn stanzas(file: &str) -> Result<Vec<Definition>, Failure> {
+pub(crate) fn stanzas(file: &str) -> Result<Vec<Definition>, Failure> {
     let bytes = std::fs::read(file).map_err(|error| {
-        Failure::Line(format!(
+        let text = format!(
             "Error reading '{file}': open {file}: {}",
             tidings_agent_runtime::util::errors::reason(&error)
-        ))
+        );
+        if file.contains(['.', '/']) {
+            Failure::Line(text)
+        } else {
+            Failure::Hinted(
+                text,
+                "an argument names a file. To name a service, use flags, as in -name=web -port=8080",
+            )
+        }
     })?;
     let failed = |error: &dyn std::fmt::Display| Failure::Line(format!("Error decoding '{file}': {error}"));
     let text = text::decode(&bytes).map_err(|error| failed(&error))?;

@@ -78,7 +78,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         }
         return Err(Failure::Nothing(format!("No instance of '{}' matches the filters", EscapedText(name))));
     }
-    format.print(terminal, &found, || table::render(&rows))
+    format.print(terminal, &found, || table::with_headings("NODE ID ADDRESS STATUS TAGS", &rows))
 }
 
 /// The matching instances. `None`: `-wait` has timed out.

@@ -36,7 +36,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let all: BTreeMap<String, Option<Vec<String>>> = typed(&services)?;
     let rows: Vec<_> =
         all.into_iter().map(|(name, tags)| vec![name, tags.unwrap_or_default().join(",")]).collect();
-    format.list(terminal, &services, &rows)
+    format.list(terminal, &services, "SERVICE TAGS", &rows)
 }
 
 /// A backend's services as an agent would list them.

@@ -221,7 +221,7 @@ fn text(members: &[Member], detailed: bool, versions: Option<&Versions>) -> Stri
         row.extend(versions.map(|all| format!("Version: {}", version_of(all, member).unwrap_or("unknown"))));
         row
     };
-    table::render(&members.iter().map(row).collect::<Vec<_>>())
+    table::sorted("NAME ADDRESS STATUS TAGS", &members.iter().map(row).collect::<Vec<_>>())
 }
 
 /// The JSON form, fields in the order they are written. Without members it holds null.

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use clap::Parser;
 use http::Method;
 use serde::{Deserialize, Serialize};
-use tidings_agent_command::connection::web::{HttpFlags, RequestError};
+use tidings_agent_command::connection::web::{DatacenterFlag, HttpFlags, RequestError};
 use tidings_agent_command::flags::Switch as _;
 use tidings_agent_command::terminal::{Context as _, Failure, Terminal};
 use tidings_agent_member::persist::offline_restore;
@@ -75,10 +75,10 @@ pub(crate) struct RestoreFlags {
 /// What a file holds, and what its restore has done.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct Summary {
+pub(crate) struct Summary {
     /// Number of KV keys, without the records that agents keep in the store.
     keys: usize,
-    index: u64,
+    pub(crate) index: u64,
     created: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     datacenter: Option<String>,
@@ -98,7 +98,7 @@ struct Restored {
 
 impl Summary {
     fn of(backup: &Backup, origin: &Origin) -> Summary {
-        let Origin { created, datacenter } = origin.clone();
+        let Origin { created, datacenter, .. } = origin.clone();
         Summary { keys: backup.key_count(), index: backup.index, created, datacenter, report: None }
     }
 
@@ -109,13 +109,24 @@ impl Summary {
 
 pub(crate) async fn backup(flags: BackupFlags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
     let (format, path) = (flags.web.format()?, only_file(&flags.words)?);
+    let Some(summary) = save(&flags, &DatacenterFlag::default(), terminal).await? else { return Ok(0) };
+    format.print(terminal, &summary, || format!("Saved {} to {}", summary.contents(), shown(path)))
+}
+
+/// Returns `None` if the backup may have gone to standard output.
+pub(crate) async fn save(
+    flags: &BackupFlags,
+    datacenter: &DatacenterFlag,
+    terminal: &mut Terminal<'_>,
+) -> Result<Option<Summary>, Failure> {
+    let path = only_file(&flags.words)?;
     if path == Path::new("-") && io::stdout().is_terminal() {
         return Err(Failure::Line(
             "Error: cannot write a binary backup to a terminal; specify a file or redirect the output"
                 .to_owned(),
         ));
     }
-    let store = Store::new(flags.web.client_with_limit(terminal, FILE_BYTES_MAX)?);
+    let store = Store::new(flags.web.client_with_limit(terminal, FILE_BYTES_MAX)?.in_datacenter(datacenter));
     let query = if flags.stale { "?stale" } else { "" };
     let reply = store.wait(terminal, store.snapshot(Method::GET, query, Bytes::new())).await;
     let file = reply.map_err(|error| failed("Error taking the backup", error))?.body;
@@ -123,25 +134,41 @@ pub(crate) async fn backup(flags: BackupFlags, terminal: &mut Terminal<'_>) -> R
     let summary = summary.context("Error: the agent returned an invalid backup, so nothing was saved")?;
     if path == Path::new("-") {
         let written = terminal.stdout.write_all(&file).and_then(|()| terminal.stdout.flush());
-        return written.map(|()| 0).map_err(|error| reason(&error)).context(NOT_SAVED);
+        return written.map(|()| None).map_err(|error| reason(&error)).context(NOT_SAVED);
     }
     let failed = |error: io::Error| format!("write {}: {}", shown(path), reason(&error));
     // A device or a pipe is not replaced. It may be the standard output, so nothing else is printed.
     if fs::metadata(path).is_ok_and(|found| !found.is_file()) {
-        return fs::write(path, file).map(|()| 0).map_err(failed).context(NOT_SAVED);
+        return fs::write(path, file).map(|()| None).map_err(failed).context(NOT_SAVED);
     }
     // A bare name has no directory to sync.
     let absolute = std::path::absolute(path).map_err(failed).context(NOT_SAVED)?;
     files::replace_now(&absolute, &file).map_err(escaped).context(NOT_SAVED)?;
-    format.print(terminal, &summary, || format!("Saved {} to {}", summary.contents(), shown(path)))
+    Ok(Some(summary))
+}
+
+/// Reads and verifies the one file in `words`.
+pub(crate) fn open(words: &[PathBuf]) -> Result<(Vec<u8>, Backup, Origin), Failure> {
+    let path = only_file(words)?;
+    let file =
+        load(path).map_err(|error| reason(&error)).context(&format!("Error reading '{}'", shown(path)))?;
+    let (backup, origin) =
+        archive::read(&file).context(&format!("Error: cannot restore '{}'", shown(path)))?;
+    Ok((file, backup, origin))
 }
 
 pub(crate) async fn restore(flags: RestoreFlags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
-    let (format, path) = (flags.web.format()?, only_file(&flags.words)?);
-    let file =
-        load(path).map_err(|error| reason(&error)).context(&format!("Error reading '{}'", shown(path)))?;
-    let (mut backup, origin) =
-        archive::read(&file).context(&format!("Error: cannot restore '{}'", shown(path)))?;
+    restore_and_print(flags, &DatacenterFlag::default(), None, terminal).await
+}
+
+/// `success` replaces the usual summary.
+pub(crate) async fn restore_and_print(
+    flags: RestoreFlags,
+    datacenter: &DatacenterFlag,
+    success: Option<&str>,
+    terminal: &mut Terminal<'_>,
+) -> Result<u8, Failure> {
+    let (format, (file, mut backup, origin)) = (flags.web.format()?, open(&flags.words)?);
     let mut summary = Summary::of(&backup, &origin);
     let contents = format!("{}, from {}", summary.contents(), EscapedText(&summary.created));
     if flags.check {
@@ -155,7 +182,7 @@ pub(crate) async fn restore(flags: RestoreFlags, terminal: &mut Terminal<'_>) ->
         Some(dir) => restore_offline(dir, backup, &origin, terminal)?,
         None => {
             drop(backup);
-            restore_online(&flags, file, terminal).await?
+            restore_online(&flags, datacenter, file, terminal).await?
         }
     };
     if let Some(warning) = restored_into.and_then(|target| origin.datacenter_warning(&target)) {
@@ -172,15 +199,21 @@ pub(crate) async fn restore(flags: RestoreFlags, terminal: &mut Terminal<'_>) ->
         ));
     }
     summary.report = Some(report);
-    format.print(terminal, &summary, || format!("Restored {contents}: {written} written, {deleted} deleted"))
+    format.print(terminal, &summary, || {
+        success.map_or_else(
+            || format!("Restored {contents}: {written} written, {deleted} deleted"),
+            str::to_owned,
+        )
+    })
 }
 
 async fn restore_online(
     flags: &RestoreFlags,
+    datacenter: &DatacenterFlag,
     file: Vec<u8>,
     terminal: &mut Terminal<'_>,
 ) -> Result<Restored, Failure> {
-    let store = Store::new(flags.web.client(terminal)?);
+    let store = Store::new(flags.web.client(terminal)?.in_datacenter(datacenter));
     let query = match (flags.force, flags.skip_acls) {
         (true, true) => "?force&skip-acls",
         (true, false) => "?force",

@@ -53,7 +53,7 @@ pub(crate) async fn list(flags: ListFlags, terminal: &mut Terminal<'_>) -> Resul
         rows.push([id, node, ttl, behavior, name].into_iter().chain(holds).collect());
         listed.push(ListedSession { session, locks });
     }
-    format.list(terminal, &listed, &rows)
+    format.list(terminal, &listed, "ID NODE TTL BEHAVIOR NAME LOCKS", &rows)
 }
 
 /// An item of `session list -format=json`.

@@ -106,7 +106,7 @@ fn replicated(store: &str, status: &StoreStatus, report: &ReplicaReport) -> Stri
         Availability::Unavailable => format!("{store} is unavailable: it has no leader"),
     };
     let rows: Vec<Vec<String>> = report.replicas.iter().map(|it| row(it, report.leader.is_some())).collect();
-    let table = table::render(&rows);
+    let table = table::with_headings("NODE STATUS TERM POSITION", &rows);
     let waiting = report.waiting.iter().map(|reason| format!("Note: {}", EscapedText(reason)));
     let table = table.lines().map(|line| line.trim_end().to_owned());
     [headline]

@@ -1,6 +1,9 @@
 //! Help, usage errors and hints for people who come from Consul.
 
 mod commands;
+mod consul;
+#[cfg(target_os = "linux")]
+mod terminal;
 
 use std::ffi::OsString;
 

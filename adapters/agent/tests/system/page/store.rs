@@ -113,6 +113,15 @@ fn a_key_is_never_overwritten_unseen(browser: &Browser, addr: SocketAddr) {
     browser.press("Delete");
     browser.wait_for(".heading", "1 entry");
     assert_eq!(call(addr, "GET", KEY, "").status, 404);
+
+    for key in ["old/a", "old/b/c", "older"] {
+        assert_eq!(call(addr, "PUT", &format!("/v1/kv/{key}"), "x").status, 200);
+    }
+    browser.go("#/kv/old/");
+    browser.wait_for(".heading", "2 entries");
+    browser.press("Delete folder");
+    browser.wait_for("main", "There are no keys here");
+    assert_eq!(call(addr, "GET", "/v1/kv/old?keys", "").json(), serde_json::json!(["older"]));
 }
 
 fn sessions_show_their_locks_and_can_be_ended(browser: &Browser, addr: SocketAddr) {

@@ -139,6 +139,11 @@ impl CommonOptions {
                 server.url()
             )));
         }
+        if let Some(Ok(port @ 1..)) = server.addr.split(':').next().map(str::parse::<u16>) {
+            return Err(Failure::Line(format!(
+                "Error: the agent's address must be HOST:PORT, as in -http-addr=127.0.0.1:{port}"
+            )));
+        }
         let of_environment = |name| terminal.variable(&[name]).map(PathBuf::from);
         let (own_ca, token) = (
             self.ca_flag().cloned().or_else(|| of_environment("TIDINGS_HTTP_CA_FILE")),

@@ -227,12 +227,17 @@ impl RpcFlags {
             let without = tidings_client::Client::connect(&addr, Some("")).await;
             connected = without.or(connected);
         }
+        let what = if crate::style::is_interactive() {
+            "Error: cannot connect to the agent's RPC"
+        } else {
+            "Error connecting to Serf agent"
+        };
         if let Err(Error::Dial(error)) = &connected
             && let Some(hint) = connect_hint::for_rpc(error).await
         {
-            return Err(Failure::Hinted(format!("Error connecting to Serf agent: {error}"), hint));
+            return Err(Failure::Hinted(format!("{what}: {error}"), hint));
         }
-        connected.map(Client::Rpc).context("Error connecting to Serf agent")
+        connected.map(Client::Rpc).context(what)
     }
 }
 

@@ -12,6 +12,7 @@ use http::{Method, StatusCode};
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use tidings_agent_runtime::util::flag_syntax::is_consul_command;
 use tidings_agent_runtime::util::quote::EscapedText;
 use tidings_agent_web::response::{REFUSED_BY, STORE_HOST};
 use tidings_net::dial::DialError;
@@ -123,7 +124,7 @@ impl ApiFlags {
 }
 
 /// The flag of commands that can ask another datacenter.
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub struct DatacenterFlag {
     /// Datacenter to query [default: the agent's datacenter]
     #[arg(long, value_name = "NAME")]
@@ -365,7 +366,9 @@ impl HttpClient {
                 .into(),
         ));
         // It is printed at once, since the command may go on for ever.
-        if let Some(warning) = warning.filter(|_| reads || path.starts_with("/v1/acl/")) {
+        if let Some(warning) = warning.filter(|_| {
+            reads || path.starts_with("/v1/acl/") || is_consul_command() || path.starts_with("/v1/operator/")
+        }) {
             self.warned.call_once(|| _ = writeln!(std::io::stderr(), "Warning: {}", EscapedText(&warning)));
         }
         if let Some(age) = reply.headers.get(AGE).and_then(|value| value.to_str().ok()?.parse::<u64>().ok()) {
@@ -398,7 +401,11 @@ fn blocking(path: &str, index: u64) -> String {
 pub(super) fn with_advice(error: &HttpError) -> String {
     let advice = match error {
         HttpError::Dial(error) if error.has_kind(ConnectionRefused) || error.has_kind(NotFound) => {
-            "; check that the agent is running and was started with -http-addr or -dev"
+            if crate::style::is_interactive() {
+                "\nHint: start an agent with `tidings agent -dev`, or point -http-addr at one that serves HTTP"
+            } else {
+                "; check that the agent is running and was started with -http-addr or -dev"
+            }
         }
         HttpError::Dial(error @ DialError::Unix { .. }) if error.has_kind(PermissionDenied) => {
             "; run as the socket's owner, or set 'rpc_socket_mode' on the agent to allow other users"

@@ -158,9 +158,17 @@ fn parse(text: &str) -> Result<Value, String> {
     })
 }
 
+/// How many problems an error lists. Its released fields have no place for that number.
+pub fn problem_count(error: &crate::error::ConfigError) -> usize {
+    let crate::error::ConfigError::Decode { reason, .. } = error else { return 1 };
+    reason.split_once(PROBLEMS_HEADING).and_then(|(count, _)| count.parse().ok()).unwrap_or(1)
+}
+
+const PROBLEMS_HEADING: &str = " error(s) decoding:\n";
+
 fn problems(mut errors: Vec<String>) -> String {
     errors.sort();
-    let mut text = format!("{} error(s) decoding:\n", errors.len());
+    let mut text = format!("{}{PROBLEMS_HEADING}", errors.len());
     for error in errors {
         text.push_str("\n* ");
         text.push_str(&error);

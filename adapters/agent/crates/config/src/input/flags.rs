@@ -227,11 +227,12 @@ impl Flags {
                 let has_colon =
                     name == "node-meta" && value.split('=').next().is_some_and(|key| key.contains(':'));
                 let value = if has_colon { value.replacen(':', "=", 1) } else { value };
-                let (key, value) = parse_tag(&value).map_err(|error| {
-                    FlagError::Value(match name {
+                let (key, value) = parse_tag(&value).map_err(|error| RejectedFlags {
+                    error: FlagError::Value(match name {
                         "tag" => format!("Error: {error}"),
                         _ => format!("Error: Invalid value for -{name}: '{value}': it must be KEY=VALUE"),
-                    })
+                    }),
+                    hint: (name == "tag").then_some("A tag has the form KEY=VALUE, as in -tag role=web"),
                 })?;
                 field.insert(key, value);
             }

@@ -92,7 +92,15 @@ pub fn with_plain_dash(word: &str) -> Option<String> {
     (!dashes.is_ascii()).then(|| format!("-{}", rest.replacen('\u{ff1d}', "=", 1)))
 }
 
-/// Whether the program was started as `consul`, through a link or a copy.
+/// Whether the program was started as `consul`, through a link or a copy, or as `tidings consul`.
 pub fn is_named_consul() -> bool {
-    std::env::args_os().next().is_some_and(|program| std::path::Path::new(&program).ends_with("consul"))
+    is_consul_command()
+        || std::env::args_os()
+            .next()
+            .is_some_and(|program| std::path::Path::new(&program).ends_with("consul"))
+}
+
+/// Whether the program was started as `tidings consul`.
+pub fn is_consul_command() -> bool {
+    std::env::args_os().nth(1).is_some_and(|word| word == "consul")
 }

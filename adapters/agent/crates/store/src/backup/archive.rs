@@ -66,9 +66,19 @@ struct OwnMeta {
 /// When and where a backup was taken.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Origin {
+    pub raft: RaftMeta,
     pub created: String,
     /// `None` in a backup of release 0.2.0.
     pub datacenter: Option<String>,
+}
+
+/// The fields that `consul snapshot inspect` shows, besides the index.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RaftMeta {
+    pub id: String,
+    pub size: usize,
+    pub term: u64,
+    pub version: u64,
 }
 
 impl Origin {
@@ -228,7 +238,8 @@ pub fn read(file: &[u8]) -> Result<(Backup, Origin), ArchiveError> {
     if (meta.size, meta.index, own.keys) != (state.len(), backup.index, backup.entries.len()) {
         return Err(ArchiveError::Damaged(format!("{META} does not match {STATE}")));
     }
-    Ok((backup, Origin { created: own.created, datacenter: own.datacenter }))
+    let raft = RaftMeta { id: meta.id, size: meta.size, term: meta.term, version: meta.version };
+    Ok((backup, Origin { raft, created: own.created, datacenter: own.datacenter }))
 }
 
 /// The contents of [`FILES`].

@@ -59,6 +59,14 @@ export async function deleteKey(key, index) {
   return get(`${pathOf(key)}?cas=${index}`, { method: "DELETE" });
 }
 
+/** Deletes all keys with this prefix. Returns whether it did. */
+export async function deleteFolder(prefix) {
+  if (isOdd(prefix)) {
+    return (await transact({ Verb: "delete-tree", Key: prefix })) !== null;
+  }
+  return get(`${pathOf(prefix)}?recurse`, { method: "DELETE" });
+}
+
 async function listKeys(path) {
   const response = await request(path, { accept: [404] });
   return { keys: response.ok ? await response.json() : [], hidden: hiddenIn(response, "key").key };

@@ -183,7 +183,7 @@ export function instanceTimeline(kind, title, instances) {
       .filter(isIncident);
     return {
       name: `${node.name} ${name}`,
-      label: link(href.node(node.name), name === service ? node.name : name),
+      label: link(href.node(node.name), name === service ? node.name : `${node.name} ${name}`),
       state,
       periods: [{ from, to: now(), state: "passing" }, ...incidents],
       isNotable: incidents.length > 0 || instances.length <= FEW_INSTANCES,

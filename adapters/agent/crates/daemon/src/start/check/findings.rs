@@ -11,6 +11,8 @@ pub(super) struct Findings {
     pub(super) warnings: Vec<String>,
     /// Errors that would prevent a start or lose data, each with its hint.
     pub(super) problems: Vec<(String, Option<String>)>,
+    /// An entry of `problems` can list several errors in one file. This counts all but the first of each.
+    pub(super) further_problems: usize,
     pub(super) has_checked_ports: bool,
 }
 
@@ -33,6 +35,10 @@ impl Findings {
     }
 
     pub(super) fn add_setting(&mut self, error: &ConfigError) {
+        let before = self.problems.len();
         self.add(error, error.hint());
+        if self.problems.len() > before {
+            self.further_problems += tidings_agent_config::problem_count(error).saturating_sub(1);
+        }
     }
 }

@@ -33,14 +33,14 @@ pub(super) enum Scope {
 /// Prints the problems, and returns the exit status.
 pub(super) fn run(flags: &Flags, scope: Scope, outputs: &Outputs) -> u8 {
     let out = &outputs.out;
-    let Findings { warnings, problems, has_checked_ports } = examine(flags, scope);
+    let Findings { warnings, problems, further_problems, has_checked_ports } = examine(flags, scope);
     for warning in &warnings {
         out.warning(warning);
     }
     for (problem, hint) in &problems {
         report(outputs, problem, hint.clone());
     }
-    match problems.len() {
+    match problems.len() + further_problems {
         0 => out.headline("The configuration is valid"),
         1 => out.headline("Found 1 problem"),
         count => out.headline(&format!("Found {count} problems")),

@@ -1,11 +1,12 @@
 // Keys as folders, and the page of one key.
 
-import { h } from "../dom.js";
+import { h, redraw } from "../dom.js";
 import { byName, count, matcher } from "../format.js";
 import { etcdAdvice } from "../problems.js";
 import { filterValue, href } from "../routes.js";
-import { changesBelow, follow, fromBase64, listFolder, readKey } from "../store.js";
+import { changesBelow, deleteFolder, follow, fromBase64, listFolder, readKey } from "../store.js";
 import {
+  button,
   dotted,
   empty,
   emptyUnlessHidden,
@@ -51,6 +52,16 @@ function folderView(prefix, signal) {
     return { names: keys.map((key) => key.slice(prefix.length)).sort(byName), hidden };
   };
   const [data, paged] = [follow([changesBelow(prefix)], load, signal), pager(signal)];
+  let problem = null;
+  const remove = async () => {
+    if (confirm(`Delete all keys in ${prefix} and its subfolders? This includes keys that hold locks.`)) {
+      problem = await deleteFolder(prefix).then(
+        (isDone) => !isDone && "the store rejected the request",
+        (error) => error.message,
+      );
+      redraw();
+    }
+  };
   const nameRow = (name) =>
     name.endsWith("/")
       ? row(name, link(href.folder(prefix + name), name), "folder")
@@ -64,7 +75,9 @@ function folderView(prefix, signal) {
         "div.filters",
         textFilter("Filter keys", "Filter this folder"),
         h("a.button.primary", { href: href.newKey(prefix) }, "Add a key"),
+        prefix.endsWith("/") && names.length > 0 && button("Delete folder", remove, { class: "danger" }),
       ),
+      problem && failure(`Could not delete the folder: ${problem}`),
       shown.length
         ? table(".keys", ["name", "type"], shown.map(nameRow))
         : names.length

@@ -1,0 +1,193 @@
+//! `consul operator` and `consul keyring`.
+
+use std::collections::BTreeMap;
+
+use http::Method;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tidings_agent_command::flags::Switch as _;
+use tidings_agent_command::terminal::{Failure, Terminal};
+use tidings_agent_runtime::util::quote::EscapedText;
+
+use crate::api::{print_table, query};
+
+const AUTOPILOT: &str = "operator/autopilot/configuration";
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Peers {
+    servers: Vec<Peer>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Peer {
+    node: String,
+    #[serde(rename = "ID")]
+    id: String,
+    address: String,
+    leader: bool,
+    voter: bool,
+    protocol_version: String,
+}
+
+flags!(ListPeersFlags, "consul operator raft list-peers [options]", "Lists the store's voters and learners." {});
+
+pub async fn list_peers(flags: ListPeersFlags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
+    let api = flags.common.api(terminal)?;
+    let Peers { servers } = api.get("operator/raft/configuration").await?;
+    let row = |it: Peer| {
+        let state = if it.leader { "leader" } else { "follower" };
+        vec![it.node, it.id, it.address, state.to_owned(), it.voter.to_string(), it.protocol_version]
+    };
+    print_table("Node ID Address State Voter RaftProtocol", servers.into_iter().map(row), terminal)
+}
+
+flags!(RemovePeerFlags, "consul operator raft remove-peer [options]",
+    "Removes a failed voter, if the store can replace it or shrink." {
+    /// Its address, as list-peers shows it
+    #[arg(long, value_name = "ADDR")]
+    address: Option<String>,
+    /// Its ID
+    #[arg(long, value_name = "ID")]
+    id: Option<String>,
+});
+
+pub async fn remove_peer(flags: RemovePeerFlags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
+    let api = flags.common.api(terminal)?;
+    let (name, value) = match (flags.address, flags.id) {
+        (Some(address), None) => ("address", address),
+        (None, Some(id)) => ("id", id),
+        _ => return Err(Failure::Usage(Some("Specify either -address or -id."))),
+    };
+    api.call(Method::DELETE, &format!("operator/raft/peer{}", query([(name, Some(value.clone()))]))).await?;
+    terminal.line(format_args!("Removed peer with {name} {value:?}")).map(|()| 0)
+}
+
+flags!(TransferLeaderFlags, "consul operator raft transfer-leader [options]",
+    "Makes another voter lead the store." {
+    /// The new leader's ID; by default, the nearest voter
+    #[arg(long, value_name = "ID")]
+    id: Option<String>,
+});
+
+pub async fn transfer_leader(flags: TransferLeaderFlags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
+    let api = flags.common.api(terminal)?;
+    api.call(Method::POST, &format!("operator/raft/transfer-leader{}", query([("id", flags.id)]))).await?;
+    terminal.line("Success").map(|()| 0)
+}
+
+flags!(GetConfigFlags, "consul operator autopilot get-config [options]",
+    "Shows whether failed voters are replaced automatically." {});
+
+pub async fn get_config(flags: GetConfigFlags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
+    let api = flags.common.api(terminal)?;
+    let config: Value = api.get(AUTOPILOT).await?;
+    for name in [
+        "CleanupDeadServers",
+        "LastContactThreshold",
+        "MaxTrailingLogs",
+        "MinQuorum",
+        "ServerStabilizationTime",
+        "RedundancyZoneTag",
+        "DisableUpgradeMigration",
+        "UpgradeVersionTag",
+    ] {
+        match config[name].as_str().filter(|_| !name.ends_with("Tag")) {
+            Some(duration) => terminal.line(format_args!("{name} = {}", EscapedText(duration)))?,
+            None => terminal.line(format_args!("{name} = {}", config[name]))?,
+        }
+    }
+    Ok(0)
+}
+
+flags!(SetConfigFlags, "consul operator autopilot set-config [options]",
+    "Sets whether failed voters are replaced automatically." {
+    /// With false, a failed voter keeps its place until remove-peer or force-leave
+    #[arg(long, value_name = "BOOL")]
+    cleanup_dead_servers: Option<bool>,
+});
+
+pub async fn set_config(flags: SetConfigFlags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
+    let api = flags.common.api(terminal)?;
+    let is_on = flags.cleanup_dead_servers.ok_or(Failure::Usage(Some("Specify -cleanup-dead-servers.")))?;
+    let mut config: BTreeMap<String, Value> = api.get(AUTOPILOT).await?;
+    config.insert("CleanupDeadServers".to_owned(), is_on.into());
+    api.send(Method::PUT, AUTOPILOT, &config).await?;
+    terminal.line("Configuration updated!").map(|()| 0)
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Pool {
+    #[serde(rename = "WAN")]
+    wan: bool,
+    datacenter: String,
+    keys: BTreeMap<String, usize>,
+    #[serde(default)]
+    primary_keys: BTreeMap<String, usize>,
+    num_nodes: usize,
+}
+
+flags!(KeyringFlags, "consul keyring [options]", "Manages the gossip keys of the agent's datacenter." {
+    /// Add a key on all members
+    #[arg(long, value_name = "KEY")]
+    install: Option<String>,
+    /// Encrypt with this installed key
+    #[arg(long = "use", value_name = "KEY")]
+    primary: Option<String>,
+    /// Remove a key from all members
+    #[arg(long, value_name = "KEY")]
+    remove: Option<String>,
+    /// List the installed keys
+    #[arg(long, switch = false)]
+    list: bool,
+    /// List the keys that members encrypt with
+    #[arg(long, switch = false)]
+    list_primary: bool,
+    /// Has no effect, because each datacenter has its own keys
+    #[arg(long, switch = false)]
+    local_only: bool,
+    /// Has no effect, because an operation fails unless all members respond
+    #[arg(long, value_name = "N")]
+    relay_factor: Option<String>,
+});
+
+pub async fn keyring(flags: KeyringFlags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
+    let api = flags.common.api(terminal)?;
+    let (progress, change) =
+        match (flags.install, flags.primary, flags.remove, flags.list, flags.list_primary) {
+            (Some(key), None, None, false, false) => {
+                ("Installing new gossip encryption key", Some((Method::POST, key)))
+            }
+            (None, Some(key), None, false, false) => {
+                ("Changing primary gossip encryption key", Some((Method::PUT, key)))
+            }
+            (None, None, Some(key), false, false) => {
+                ("Removing gossip encryption key", Some((Method::DELETE, key)))
+            }
+            (None, None, None, true, false) => ("Gathering installed encryption keys", None),
+            (None, None, None, false, true) => ("Gathering installed primary encryption keys", None),
+            _ => {
+                return Err(Failure::Usage(Some(
+                    "Specify one of -install, -use, -remove, -list and -list-primary.",
+                )));
+            }
+        };
+    terminal.line(format_args!("==> {progress}..."))?;
+    let query =
+        query([("relay-factor", flags.relay_factor), ("local-only", Some(flags.local_only.to_string()))]);
+    let path = format!("operator/keyring{query}");
+    if let Some((method, key)) = change {
+        return api.send(method, &path, &json!({"Key": key})).await.map(|_| 0);
+    }
+    for pool in api.get::<Vec<Pool>>(&path).await? {
+        let name =
+            if pool.wan { "WAN".to_owned() } else { format!("{} (LAN)", EscapedText(&pool.datacenter)) };
+        terminal.line(format_args!("\n{name}:"))?;
+        for (key, count) in if flags.list { pool.keys } else { pool.primary_keys } {
+            terminal.line(format_args!("  {} [{count}/{}]", EscapedText(&key), pool.num_nodes))?;
+        }
+    }
+    Ok(0)
+}
