@@ -65,7 +65,7 @@ fn grown_from_one_voter(seed: u64, elections: usize) -> (World, Image) {
 
 #[test]
 fn a_copy_of_the_only_voter_looks_for_the_others_before_it_serves() {
-    for (elections, network_delay) in [(0, 0), (3, 0), (0, 7), (3, 25)] {
+    for (elections, network_delay) in [(0, 0), (3, 0), (0, 7), (3, 20), (3, 25)] {
         let (mut world, image) = grown_from_one_voter(network_delay, elections);
         world.restore(0, &image);
         world.isolate(&[0]);
@@ -73,6 +73,10 @@ fn a_copy_of_the_only_voter_looks_for_the_others_before_it_serves() {
         let leads = |world: &mut World| world.status(0).is_some_and(|it| it.role == Role::Leader);
         assert!(world.run_until(secs(network_delay), "it leads alone", leads).is_err());
         world.heal();
+        // The last attempt to join starts after 22 s, and the simulated network does not retransmit its SYN.
+        if network_delay > 22 {
+            assert_eq!(world.put(1, &format!("/v1/agent/join/{}", world.address(0)), "").status, 200);
+        }
         assert_keys(&mut world, "key/", 50);
         assert_eq!(set_aside(&world, 0), [""; 0], "its log was only behind");
     }
