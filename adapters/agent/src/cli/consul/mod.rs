@@ -112,7 +112,14 @@ pub(super) fn run(args: &[OsString], is_link: bool, terminal: &mut Terminal<'_>)
         });
     }
     let (usage, status) = match args.first().map_or(Some(""), |word| word.to_str())? {
-        "validate" if args.len() > 1 => return Some(translation::validate(&args[1..])),
+        "validate" if args.len() > 1 => {
+            let (status, is_quiet) =
+                (translation::validate(&args[1..]), args.iter().any(|it| it == "-quiet" || it == "--quiet"));
+            if status == 0 && !is_link && !is_quiet && !needs_help {
+                return Some(u8::from(terminal.line("Configuration is valid!").is_err()));
+            }
+            return Some(status);
+        }
         family @ ("catalog" | "operator" | "snapshot") => {
             (list(&format!("{family} ")), if is_link { NO_COMMAND } else { 1 })
         }

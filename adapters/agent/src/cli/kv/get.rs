@@ -7,6 +7,7 @@ use tidings_agent_command::flags::Switch as _;
 use tidings_agent_command::format::Format;
 use tidings_agent_command::table;
 use tidings_agent_command::terminal::{Failure, Terminal};
+use tidings_agent_runtime::util::flag_syntax::is_consul_command;
 use tidings_agent_runtime::util::quote::EscapedText;
 use tidings_client::consul::KvEntry;
 
@@ -129,7 +130,8 @@ impl Flags {
             ("Session", entry.holder().unwrap_or("-").to_owned()),
             ("Value", self.value(entry)?),
         ];
-        Ok(table::render(&rows.map(|(name, value)| vec![name.to_owned(), value])))
+        let width = if is_consul_command() { 15 } else { 0 };
+        Ok(table::render(&rows.map(|(name, value)| vec![format!("{name:width$}"), value])))
     }
 }
 

@@ -7,7 +7,7 @@ use crate::support::commands::Store;
 #[test]
 fn scripts_get_consuls_output() {
     let agent = Store::start();
-    let file = agent.file("backup");
+    let file = agent.dir.path().join("backup").display().to_string();
     for (line, status, start) in [
         ("services register -name=web -tag=b -tag=a -port=80", 0, "Registered service: web\n"),
         ("catalog services -tags", 0, "web      a,b\n"),

@@ -65,7 +65,8 @@ fn a_fault_is_refused_with_its_line_and_without_a_secret() {
         ("token \"t\" { hash = \"OTHER\"\nexpires = \"tomorrow\" }", 5, "must be a timestamp"),
         ("token \"t\" { hash = \"OTHER\"\nexpires = \"2999-01-01T00:00:00Z\" }", 5, "10 years"),
         ("enforce = \"no\"", 4, "true or false"),
-        ("default_policy = \"allow\"", 4, "unknown key \"default_policy\""),
+        ("token_ttl = \"30s\"", 4, "unknown key \"token_ttl\""),
+        ("default_policy = \"maybe\"", 4, "deny"),
     ] {
         let text = format!("{before}{}\n}}\n", text.replace("SECRET", SECRET).replace("OTHER", &other));
         let error = read(&[("a.hcl", &text)]).unwrap_err();

@@ -19,7 +19,7 @@ use tidings_agent_runtime::log::{Console, Format, Level, Log, Syslog};
 use tidings_agent_runtime::task;
 use tidings_agent_runtime::threads::bulk;
 use tidings_agent_runtime::util::child_process;
-use tidings_agent_runtime::util::flag_syntax::is_named_consul;
+use tidings_agent_runtime::util::flag_syntax::{is_consul_command, is_named_consul};
 use tidings_core::CommandError;
 use tidings_tokio::Error;
 
@@ -49,8 +49,10 @@ pub fn validate(words: &[OsString]) -> u8 {
 }
 
 fn run_scoped(words: &[OsString], scope: Scope) -> u8 {
-    let outputs = Console::start(std::io::stdout())
-        .and_then(|out| Ok(Outputs { out, errors: Console::start(std::io::stderr())? }));
+    // Consul's `validate` prints only its success on stdout.
+    let uses_stderr = scope == Scope::Configuration && is_consul_command();
+    let out = if uses_stderr { Console::start(std::io::stderr()) } else { Console::start(std::io::stdout()) };
+    let outputs = out.and_then(|out| Ok(Outputs { out, errors: Console::start(std::io::stderr())? }));
     let outputs = match outputs {
         Ok(outputs) => outputs,
         Err(error) => {

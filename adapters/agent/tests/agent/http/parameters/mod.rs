@@ -100,6 +100,7 @@ impl Entry<'_> {
                     include_str!("effects.rs"),
                     include_str!("../../datacenters/cut.rs"),
                     include_str!("../../../simulation/replicas/monitoring.rs"),
+                    include_str!("../../../simulation/replicas/operator.rs"),
                 ];
                 let function = format!("fn {}(", text.trim_start_matches("by "));
                 if sources.concat().contains(&function) { Ok(()) } else { Err("no such test".into()) }

@@ -43,5 +43,5 @@ pub(super) fn of(service: &Value) -> String {
     for (key, value) in service.as_object().into_iter().flatten() {
         all[key] = value.clone();
     }
-    format!("{:016x}", hash(&all, Some("AgentService")))
+    format!("{:x}", hash(&all, Some("AgentService")))
 }

@@ -89,7 +89,9 @@ function fieldsOf(kind) {
  */
 async function load(kind) {
   const entries = await get(`/v1/acl/${kind}`);
-  entries.forEach((entry) => delete entry.SecretID);
+  for (const entry of entries) {
+    delete entry.SecretID;
+  }
   const hasApi = (await request("/v1/acl/store", { accept: [501] })).ok;
   return { entries: entries.sort((a, b) => byName(titleOf(a), titleOf(b))), hasApi };
 }
