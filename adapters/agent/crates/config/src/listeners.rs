@@ -209,8 +209,10 @@ fn guarded_address(
     port: u16,
     tls: bool,
 ) -> Result<SocketAddr, String> {
-    let addr =
-        net::resolve_with_port(text, port).map_err(|error| format!("Invalid {what} address: {error}"))?;
+    let addr = net::resolve_with_port(text, port).map_err(|error| match text.parse::<u16>() {
+        Ok(port) => format!("Invalid {what} address: it must be HOST:PORT, as in 127.0.0.1:{port}"),
+        Err(_) => format!("Invalid {what} address: {error}"),
+    })?;
     let has_rules = || AccessConfig::new(settings).is_ok_and(|access| access.is_enforced());
     if !addr.ip().is_loopback()
         && settings.http_token.is_empty()

@@ -6,6 +6,7 @@ use std::time::Duration;
 use http::Method;
 use serde::Deserialize;
 use serde_json::json;
+use tidings_agent_command::flags::Switch as _;
 use tidings_agent_command::terminal::{Failure, Terminal};
 use tidings_agent_runtime::util::quote::EscapedText;
 use tidings_agent_runtime::version::{CONSUL_VERSION, VERSION, commit};
@@ -50,12 +51,21 @@ pub async fn reload(flags: ReloadFlags, terminal: &mut Terminal<'_>) -> Result<u
     terminal.line("Configuration reload triggered").map(|()| 0)
 }
 
-flags!(LeaveFlags, "consul leave [options]", "Leaves the cluster and shuts the agent down." {});
+flags!(LeaveFlags, "consul leave [options]", "Leaves the cluster and shuts the agent down." {
+    /// Leave even if the replicated store needs this agent; the store can become unavailable or lose its data
+    #[arg(long, switch = false)]
+    force: bool,
+});
 
 pub async fn leave(flags: LeaveFlags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
     let api = flags.common.api(terminal)?;
     api.0
-        .request(Method::PUT, "/v1/agent/leave", "", LEAVE_TIMEOUT)
+        .request(
+            Method::PUT,
+            if flags.force { "/v1/agent/leave?force" } else { "/v1/agent/leave" },
+            "",
+            LEAVE_TIMEOUT,
+        )
         .await
         .and_then(|reply| reply.success())
         .map_err(failed)?;

@@ -37,6 +37,7 @@ fn errors_are_short_and_say_what_to_do() {
         ("service", 1, "exactly one service name"),
         ("pass web", 2, "no TTL check"),
         ("services -http-addr=8500", 1, "127.0.0.1:8500"),
+        ("agent -bind=127.0.0.1:0 -rpc-addr=off -http-addr=8500", 1, "127.0.0.1:8500"),
         ("members -tag web", 1, "KEY=VALUE"),
         ("register web", 1, "-name=web"),
     ] {

@@ -35,7 +35,7 @@ pub(crate) struct Config {
     pub(crate) values: Vec<(String, String)>,
     /// The same for `list`.
     pub(super) lists: Vec<(String, String)>,
-    /// In seconds. The first two stand in for a missing `exp` or `nbf`.
+    /// In seconds. The first two apply if `exp` or `nbf` is missing.
     pub(super) expiration_leeway: f64,
     pub(super) not_before_leeway: f64,
     pub(super) clock_skew: f64,

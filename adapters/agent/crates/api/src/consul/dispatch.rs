@@ -206,7 +206,7 @@ async fn serve_until_token_changes(api: &ConsulApi, endpoint: &Endpoint, mut req
     route(api, endpoint, &mut request).await
 }
 
-/// Passes a request to whoever authorizes it.
+/// Passes a request to the agent that authorizes it.
 async fn route(api: &ConsulApi, endpoint: &Endpoint, request: &mut Request) -> Response {
     if !endpoint.ignores_dc
         && let Some(datacenter) = remote_dc::target(api, &request.params)
