@@ -21,6 +21,10 @@ def private_mib(agent: Agent) -> float:
     return round(int(re.findall(r"RssAnon:\s*(\d+)", status)[0]) / 1024, 1)
 
 
+def cpu_ticks(agent: Agent) -> int:
+    return sum(map(int, Path(f"/proc/{agent.process.pid}/stat").read_text().split()[13:15]))
+
+
 def create_tokens(agent: Agent, count: int) -> list[str]:
     connection, secrets = http.client.HTTPConnection(agent.address), []
     for _ in range(count):
@@ -51,14 +55,16 @@ def main(tidings: str) -> None:
         assert all(len(client.call("GET", "health/service/web", token=it)[1]) == 10 for it in secrets[:1000])
         report("1,000 of them in use")
 
-        def rate(agent: Agent) -> float:
-            url = f"http://{agent.address}/v1/health/service/web"
-            output = run(site, "wrk", "-t1", "-c16", "-d1", "-H", f"X-Consul-Token: {secrets[0]}", url).stdout
+        def cost(agent: Agent) -> float:
+            url, before = f"http://{agent.address}/v1/health/service/web", cpu_ticks(agent)
+            output = run(site, "wrk", "-t1", "-c16", "-d2", "-H", f"X-Consul-Token: {secrets[0]}", url).stdout
             assert "Non-2xx" not in output, output
-            return float(re.findall(r"Requests/sec:\s*(\S+)", output)[0])
+            return (cpu_ticks(agent) - before) / int(re.findall(r"(\d+) requests in", output)[0])
 
-        ratios = [rate(client) / rate(without_acls) for _ in range(21)]
-        print("Lookups with ACLs, relative to none (quartiles):", [round(it, 3) for it in statistics.quantiles(ratios)])
+        # Both agents run at once, because the speed of a shared machine drifts by more than their difference.
+        with ThreadPoolExecutor(2) as pool:
+            ratios = [on / off for on, off in (pool.map(cost, [client, without_acls]) for _ in range(61))]
+        print("CPU time per lookup, relative to no ACLs (quartiles):", [round(it, 3) for it in statistics.quantiles(ratios)])
         assert len(client.ok("GET", "acl/tokens")) == 50_002
         report("After listing all tokens")
 
