@@ -1,5 +1,7 @@
 //! The table of commands.
 
+use std::ffi::OsString;
+
 use tidings_agent_command::flags::{self, FlagStyle};
 use tidings_agent_consul_cli::acl;
 
@@ -9,13 +11,12 @@ use super::catalog::{
 #[cfg(test)]
 use super::flag_help;
 use super::locks::{elect, lock};
+use super::runner::{Command, run_client, starts_with_name};
 use super::serf::{
     event, force_leave, info, join, keygen, keys, leave, members, monitor, query, reachability, rtt, tags,
 };
 use super::store::{backup, recover, session, status};
-use super::{
-    Command, doctor, handlers, kv, migrate, reload, run_client, tls, token, top, translation, version,
-};
+use super::{doctor, handlers, kv, migrate, reload, tls, token, top, translation, version};
 
 /// A client command: `module` has its `Flags` and its `run`, or both are named.
 macro_rules! client {
@@ -297,3 +298,11 @@ pub(super) const COMMANDS: &[Command] = &[
     client!(Own, check::WarnFlags, check::warn, "warn", "Sets the status of TTL checks to warning"),
     client!(watch::flag_style, watch::Flags, watch::run, "watch", "Watches a service or keys for changes"),
 ];
+
+/// The command with the longest name that matches the first arguments.
+pub(super) fn find(words: &[OsString]) -> Option<&'static Command> {
+    COMMANDS
+        .iter()
+        .filter(|command| starts_with_name(words, command.name))
+        .max_by_key(|command| command.words())
+}

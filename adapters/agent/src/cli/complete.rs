@@ -12,8 +12,9 @@ use tidings_agent_command::flags::{self, Order};
 use tidings_agent_command::terminal::{Failure, Terminal};
 use tidings_client::protocol::MembersFiltered;
 
+use super::commands::find;
+use super::runner::block_on;
 use super::store::Store;
-use super::{block_on, find};
 
 /// The hidden command's name.
 pub(super) const NAME: &str = "__complete";

@@ -113,7 +113,7 @@ const CONSUL_COMMANDS: &[ConsulCommand] = &[
 /// The message to print if the arguments start with one of these commands.
 pub(super) fn advice(words: &[OsString]) -> Option<String> {
     let (name, command) = CONSUL_COMMANDS.iter().find_map(|command| {
-        Some((command.names.iter().find(|name| super::starts_with_name(words, name))?, command))
+        Some((command.names.iter().find(|name| super::runner::starts_with_name(words, name))?, command))
     })?;
     let mut lines = help_text::wrap(&format!("\"{name}\" is a Consul command. {}", command.advice), WIDTH);
     if let Some(width) = command.equivalents.iter().map(|(consul, _)| consul.len()).max() {
@@ -126,7 +126,7 @@ pub(super) fn advice(words: &[OsString]) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::find;
+    use super::super::commands::{COMMANDS, find};
     use super::*;
 
     fn split(line: &str) -> Vec<OsString> {
@@ -145,7 +145,7 @@ mod tests {
 
     #[test]
     fn no_advice_hides_a_tidings_command() {
-        for command in super::super::COMMANDS {
+        for command in COMMANDS {
             assert_eq!(advice(&split(command.name)), None);
         }
     }

@@ -12,7 +12,9 @@ use tidings_agent_command::terminal::Terminal;
 use tidings_agent_runtime::util::quote::Quoted;
 use tidings_agent_runtime::util::spelling::did_you_mean;
 
-use super::{COMMANDS, Command, consul_commands, find, print_stderr};
+use super::commands::{COMMANDS, find};
+use super::consul_commands;
+use super::runner::{Command, print_stderr, starts_with_dash};
 
 /// Headings of the list of commands, each with the first words of its commands: the most used first. A command that is
 /// not named here is listed under [`OTHERS`].
@@ -67,7 +69,7 @@ pub(super) fn print(terminal: &mut Terminal<'_>, stream: Stream, text: &str) -> 
 
 /// `tidings help [COMMAND]`.
 pub(super) fn run(words: &[OsString], terminal: &mut Terminal<'_>) -> u8 {
-    let names = words.iter().filter(|word| !super::starts_with_dash(word) && *word != "help");
+    let names = words.iter().filter(|word| !starts_with_dash(word) && *word != "help");
     let names: Vec<OsString> = names.cloned().collect();
     if let Some(advice) = consul_commands::advice(&names) {
         return print_stderr(terminal, &advice, NO_COMMAND);

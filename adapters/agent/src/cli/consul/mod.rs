@@ -13,7 +13,8 @@ use super::commands::client;
 #[cfg(test)]
 use super::flag_help;
 use super::help::{self, NO_COMMAND, Stream};
-use super::{Command, is_help, print_stderr, run_client, starts_with_name, translation};
+use super::runner::{Command, is_help, print_stderr, run_client, starts_with_name};
+use super::translation;
 
 /// Commands that Tidings has under other names.
 const ADDED: &[Command] = &[

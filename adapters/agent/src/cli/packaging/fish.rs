@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use super::super::Command;
+use super::super::runner::Command;
 use super::{Values, groups, offered, takes_files, takes_names};
 
 const HEAD: &str = r#"# Fish completions for tidings, generated from its flag definitions. Install this file in

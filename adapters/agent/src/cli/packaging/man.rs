@@ -2,9 +2,9 @@
 
 use std::fmt::Write as _;
 
-use super::super::Command;
 use super::super::flag_help::FlagHelp;
 use super::super::help::grouped;
+use super::super::runner::Command;
 use super::super::version::VERSION;
 
 /// How flags are written, on every page that has some.

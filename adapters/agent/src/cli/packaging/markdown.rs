@@ -2,8 +2,8 @@
 
 use std::fmt::Write as _;
 
-use super::super::Command;
 use super::super::help::grouped;
+use super::super::runner::Command;
 use super::man::{ENVIRONMENT, page_name, synopsis_and_description};
 
 const INTRODUCTION: &str = "\

@@ -13,9 +13,10 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::COMMANDS;
+use super::commands::COMMANDS;
 use super::complete::takes_names;
 use super::flag_help::FlagHelp;
+use super::runner::Command;
 
 /// What a flag's value can be.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -32,7 +33,7 @@ enum Values {
 }
 
 impl Values {
-    fn of(command: &super::Command, flag: &FlagHelp) -> Values {
+    fn of(command: &Command, flag: &FlagHelp) -> Values {
         let Some(value) = &flag.value else { return Values::Switch };
         match (flag.name.as_str(), value.to_ascii_lowercase().as_str()) {
             (name, _) if takes_names(command.name, Some(name)) => Values::Names,
@@ -51,12 +52,12 @@ impl Values {
 }
 
 /// The flags of a command worth offering: those that are supported.
-fn offered(command: &super::Command) -> Vec<FlagHelp> {
+fn offered(command: &Command) -> Vec<FlagHelp> {
     (command.flags)().into_iter().filter(|flag| !flag.help.starts_with("(not supported)")).collect()
 }
 
 /// Whether the words of a command are files.
-fn takes_files(command: &super::Command) -> bool {
+fn takes_files(command: &Command) -> bool {
     (command.usage)()
         .lines()
         .next()
@@ -64,9 +65,9 @@ fn takes_files(command: &super::Command) -> bool {
 }
 
 /// For each start of a longer name, such as `kv` or `tls ca`, the words that can follow, with a synopsis.
-fn groups(commands: &[super::Command]) -> BTreeMap<&'static str, BTreeMap<&'static str, &'static str>> {
+fn groups(commands: &[Command]) -> BTreeMap<&'static str, BTreeMap<&'static str, &'static str>> {
     let mut groups = BTreeMap::<_, BTreeMap<_, _>>::new();
-    for &super::Command { name, synopsis, .. } in commands {
+    for &Command { name, synopsis, .. } in commands {
         for (at, _) in name.match_indices(' ') {
             groups
                 .entry(&name[..at])

@@ -2,8 +2,8 @@
 
 use std::fmt::Write as _;
 
-use super::super::Command;
 use super::super::flag_help::FlagHelp;
+use super::super::runner::Command;
 use super::{Values, groups, offered, takes_files, takes_names};
 
 const HEAD: &str = r#"#compdef tidings
