@@ -56,6 +56,21 @@ fn remove_peer_never_endangers_the_quorum() {
 }
 
 #[test]
+fn remove_peer_waits_until_a_failed_learner_is_gone() {
+    let (mut world, client) = cluster(&[3; 4], 3);
+    let (leader, voters) = (world.leader().unwrap(), world.healthy_voters().unwrap());
+    let spare = (0..4).find(|host| !voters.contains(host)).unwrap();
+    world.crash(voters.into_iter().find(|host| *host != leader).unwrap());
+    world.eventually("the spare has the data", |world| world.dump(spare).is_some());
+    world.crash(spare);
+    world.run(secs(8));
+    assert_eq!(world.count_logged(leader, "Removed the learner"), 0);
+    assert_eq!(remove(&mut world, client, spare), 200);
+    let members = world.status(leader).unwrap().advert.quorum.unwrap().members;
+    assert!(members.iter().all(|it| it.is_voter), "{members:?}");
+}
+
+#[test]
 fn without_cleanup_a_failed_voter_stays_until_it_is_removed() {
     let (mut world, client) = cluster(&[3; 4], 3);
     let mut config = world.get(client, AUTOPILOT).json();

@@ -27,8 +27,8 @@ const AUTOPILOT: &str = "/v1/operator/autopilot/configuration";
 const TRANSFER: &str = "/v1/operator/raft/transfer-leader";
 /// The parameter in which the client's agent names the successor's node for the leader.
 const SUCCESSOR: &str = "successor";
-/// How long a request waits to see its effect.
-const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a request waits to see its effect. The leader removes a failed learner after 15 s.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(super) fn is_for_leader(request: &Request) -> bool {
@@ -181,10 +181,11 @@ pub(super) async fn remove_peer(api: &ConsulApi, request: &Request) -> Result<Re
         .force_leave(node.clone(), false)
         .await
         .map_err(|error| Response::refused(error.to_string()))?;
-    if becomes(api, |report| !report.replicas.iter().any(|it| it.node == node && it.is_voter)).await {
+    // A report with a leader lists a silent node for as long as it is a voter or a learner.
+    if becomes(api, |report| report.replicas.iter().all(|it| it.node != node)).await {
         return Ok(Response::done());
     }
     Err(refused(
-        "is now marked as left, but remains a voter until another server replaces it or the store can shrink",
+        "is now marked as left, but remains a peer until another server replaces it or the store can shrink",
     ))
 }
