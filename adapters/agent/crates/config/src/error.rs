@@ -58,6 +58,20 @@ pub enum ConfigError {
     Core(#[from] tidings_core::ConfigError),
 }
 
+/// Why a file, a directory or a Consul configuration cannot be used.
+#[derive(Debug)]
+pub struct RejectedSource {
+    pub error: ConfigError,
+    /// How many problems the error lists.
+    pub count: usize,
+}
+
+impl From<ConfigError> for RejectedSource {
+    fn from(error: ConfigError) -> RejectedSource {
+        RejectedSource { error, count: 1 }
+    }
+}
+
 impl ConfigError {
     /// For `map_err`: this setting cannot be used, for the reason given.
     pub(super) fn setting(key: &'static str) -> impl Fn(String) -> ConfigError {

@@ -236,3 +236,17 @@ fn a_default_token_applies_only_on_its_host() {
     with.signal("HUP");
     until("the reload removes the token", || call(c, "GET", "kv/k").status == 403);
 }
+
+#[test]
+fn a_configuration_check_counts_every_problem() {
+    let site = Site::new();
+    site.write("own.json", r#"{"node_name": 1, "bind": 2, "tags": 3}"#);
+    site.write(
+        "consul.hcl",
+        r#"server = true retry_join_wan = ["a"] serf_lan_allowed_cidrs = ["10.0.0.0/8"]"#,
+    );
+    for (flags, count) in [("-config-file=consul.hcl", 2), ("-consul-overlay=own.json", 3)] {
+        let output = site.run(&format!("consul agent -check-config -data-dir=data {flags}")).unwrap_err();
+        assert!(output.contains(&format!("Found {count} problems")), "{output}");
+    }
+}

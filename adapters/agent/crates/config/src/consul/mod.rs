@@ -35,7 +35,7 @@ use self::input::Input;
 use self::translator::{Overlay, Translator};
 use self::values::Values;
 use super::definitions::{Defined, Definition, DefinitionKind};
-use super::error::ConfigError;
+use super::error::{ConfigError, RejectedSource};
 use super::input::file;
 use super::settings::sections::ConsulMode;
 use super::settings::values::Settings;
@@ -63,7 +63,7 @@ impl Translation {
 impl Arguments {
     /// # Errors
     /// A file is invalid, or settings cannot be translated. The error lists all such settings.
-    pub(crate) fn translate(&self) -> Result<Translation, ConfigError> {
+    pub(crate) fn translate(&self) -> Result<Translation, RejectedSource> {
         let (input, overlay) = (self.read(), Overlay::read(&self.overlays)?);
         let directories = match self.is_dev {
             true => Directories::default(),
@@ -99,7 +99,7 @@ fn translate(
     directories: &Directories,
     is_dev: bool,
     overlay: Overlay,
-) -> Result<Translation, ConfigError> {
+) -> Result<Translation, RejectedSource> {
     take(&mut input.problems).into_iter().try_for_each(Err)?;
     let mut held_back = if directories.is_upgraded { upgrade::hold_back(&mut input) } else { Vec::new() };
     held_back.retain(|key| !overlay.has(key));
@@ -128,7 +128,8 @@ fn translate(
     let mode = mode(&mut translator);
     let Translator { mut ours, mut overlay, unused, mut warnings, problems, .. } = translator;
     if !problems.is_empty() {
-        return Err(ConfigError::Setting { key: "", reason: problems.join("\n") });
+        let error = ConfigError::Setting { key: "", reason: problems.join("\n") };
+        return Err(RejectedSource { error, count: problems.len() });
     }
     if !unused.is_empty() {
         let keys = Vec::from_iter(unused).join(", ");

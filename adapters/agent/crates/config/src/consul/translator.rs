@@ -12,7 +12,7 @@ use super::input::Input;
 use super::table::{self, Effect};
 use super::values::{Values, items};
 use crate::definitions::{Defined, Definition};
-use crate::error::ConfigError;
+use crate::error::RejectedSource;
 use crate::input::file;
 use crate::input::sources::{self, Source};
 use crate::settings::row::Slot;
@@ -33,7 +33,7 @@ pub(super) struct Overlay {
 }
 
 impl Overlay {
-    pub(super) fn read(paths: &[PathBuf]) -> Result<Overlay, ConfigError> {
+    pub(super) fn read(paths: &[PathBuf]) -> Result<Overlay, RejectedSource> {
         let source = |path: &PathBuf| {
             if path.is_dir() { Source::Dir(path.clone()) } else { Source::File(path.clone()) }
         };

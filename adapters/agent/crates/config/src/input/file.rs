@@ -66,7 +66,7 @@ pub(crate) fn decode(text: &str) -> Result<Settings, String> {
 #[derive(Debug, Error)]
 pub(crate) enum SettingsError {
     #[error("{text}")]
-    Fields { text: String, unknown_keys: Vec<String> },
+    Fields { text: String, count: usize, unknown_keys: Vec<String> },
     #[error("{0}")]
     Duration(String),
 }
@@ -74,7 +74,7 @@ pub(crate) enum SettingsError {
 pub(crate) fn settings_of(value: &Value) -> Result<Settings, SettingsError> {
     if !value.is_object() {
         let text = problems(vec![format!("'' expected a map, got '{}'", kind(value))]);
-        return Err(SettingsError::Fields { text, unknown_keys: Vec::new() });
+        return Err(SettingsError::Fields { text, count: 1, unknown_keys: Vec::new() });
     }
     let mut settings = Settings::default();
     let mut errors = Vec::new();
@@ -98,7 +98,11 @@ pub(crate) fn settings_of(value: &Value) -> Result<Settings, SettingsError> {
         errors.push(format!("'' has invalid keys: {}", unknown.join(", ")));
     }
     if !errors.is_empty() {
-        return Err(SettingsError::Fields { text: problems(errors), unknown_keys: unknown });
+        return Err(SettingsError::Fields {
+            count: errors.len(),
+            text: problems(errors),
+            unknown_keys: unknown,
+        });
     }
     for (name, value) in &entries {
         if let Some(Slot::Duration(field)) = settings.slot(&name.to_ascii_lowercase())
@@ -158,17 +162,9 @@ fn parse(text: &str) -> Result<Value, String> {
     })
 }
 
-/// How many problems an error lists. Its released fields have no place for that number.
-pub fn problem_count(error: &crate::error::ConfigError) -> usize {
-    let crate::error::ConfigError::Decode { reason, .. } = error else { return 1 };
-    reason.split_once(PROBLEMS_HEADING).and_then(|(count, _)| count.parse().ok()).unwrap_or(1)
-}
-
-const PROBLEMS_HEADING: &str = " error(s) decoding:\n";
-
 fn problems(mut errors: Vec<String>) -> String {
     errors.sort();
-    let mut text = format!("{}{PROBLEMS_HEADING}", errors.len());
+    let mut text = format!("{} error(s) decoding:\n", errors.len());
     for error in errors {
         text.push_str("\n* ");
         text.push_str(&error);

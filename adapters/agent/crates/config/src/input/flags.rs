@@ -257,23 +257,23 @@ impl Flags {
     pub fn read(&self) -> Result<Settings, ConfigError> {
         match self.translate() {
             Some(translation) => Ok(translation?.settings),
-            None => sources::read(&self.sources, &self.settings, &mut Err),
+            None => sources::read(&self.sources, &self.settings, &mut Err).map_err(|it| it.error),
         }
     }
 
     /// Returns `None` if the configuration is not Consul's.
     #[doc(hidden)]
     pub fn translate(&self) -> Option<Result<Translation, ConfigError>> {
-        self.consul.as_ref().map(Arguments::translate)
+        self.consul.as_ref().map(|consul| consul.translate().map_err(|it| it.error))
     }
 
     /// Like `read`, but skips invalid files and returns their errors.
     #[doc(hidden)]
-    pub fn read_all(&self) -> (Settings, Vec<ConfigError>) {
-        if self.consul.is_some() {
-            return self
-                .read()
-                .map_or_else(|error| (Settings::default(), vec![error]), |it| (it, Vec::new()));
+    pub fn read_all(&self) -> (Settings, Vec<crate::error::RejectedSource>) {
+        if let Some(consul) = &self.consul {
+            return consul
+                .translate()
+                .map_or_else(|error| (Settings::default(), vec![error]), |it| (it.settings, Vec::new()));
         }
         let mut problems = Vec::new();
         let settings = sources::read(&self.sources, &self.settings, &mut |problem| {

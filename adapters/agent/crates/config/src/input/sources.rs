@@ -10,7 +10,7 @@ use tidings_agent_runtime::util::errors::FileError;
 use super::assignments::Assignments;
 use super::file::{self, SettingsError, has_extension};
 use super::unknown::keys_hint;
-use crate::error::{ConfigError, DURATION_HINT};
+use crate::error::{ConfigError, DURATION_HINT, RejectedSource};
 use crate::settings::values::Settings;
 
 /// Where settings come from besides flags.
@@ -28,8 +28,8 @@ pub(crate) enum Source {
 pub(crate) fn read(
     sources: &[Source],
     flags: &Settings,
-    failed: &mut dyn FnMut(ConfigError) -> Result<(), ConfigError>,
-) -> Result<Settings, ConfigError> {
+    failed: &mut dyn FnMut(RejectedSource) -> Result<(), RejectedSource>,
+) -> Result<Settings, RejectedSource> {
     read_each(sources, flags, failed, &mut |_| {})
 }
 
@@ -37,9 +37,9 @@ pub(crate) fn read(
 pub(crate) fn read_each(
     sources: &[Source],
     flags: &Settings,
-    failed: &mut dyn FnMut(ConfigError) -> Result<(), ConfigError>,
+    failed: &mut dyn FnMut(RejectedSource) -> Result<(), RejectedSource>,
     on_file: &mut dyn FnMut(&Value),
-) -> Result<Settings, ConfigError> {
+) -> Result<Settings, RejectedSource> {
     let mut settings = Settings::default();
     let (mut files, mut assignments) = (Vec::new(), Assignments::default());
     for source in sources {
@@ -50,7 +50,7 @@ pub(crate) fn read_each(
                     files.extend(listed.configuration);
                     settings.unread.extend(listed.others);
                 }
-                Err(reason) => failed(ConfigError::read(path, reason))?,
+                Err(reason) => failed(ConfigError::read(path, reason).into())?,
             },
         }
         for file in files.drain(..) {
@@ -87,7 +87,7 @@ pub(crate) fn is_enabled(sources: &[Source], key: &str) -> bool {
     })
 }
 
-fn read_file(path: &Path, assignments: &mut Assignments) -> Result<(Settings, Value), ConfigError> {
+fn read_file(path: &Path, assignments: &mut Assignments) -> Result<(Settings, Value), RejectedSource> {
     let text = file::read_text(path).map_err(|reason| ConfigError::read(path, reason))?;
     let invalid = |reason, hint| ConfigError::Decode { path: path.to_owned(), reason, hint };
     let value = file::parse_as(
@@ -96,11 +96,11 @@ fn read_file(path: &Path, assignments: &mut Assignments) -> Result<(Settings, Va
     );
     let value = value.map_err(|reason| invalid(reason, None))?;
     let mut settings = file::settings_of(&value).map_err(|error| {
-        let hint = match &error {
-            SettingsError::Fields { unknown_keys, .. } => keys_hint(unknown_keys),
-            SettingsError::Duration(_) => Some(DURATION_HINT.to_owned()),
+        let (hint, count) = match &error {
+            SettingsError::Fields { unknown_keys, count, .. } => (keys_hint(unknown_keys), *count),
+            SettingsError::Duration(_) => (Some(DURATION_HINT.to_owned()), 1),
         };
-        invalid(error.to_string(), hint)
+        RejectedSource { error: invalid(error.to_string(), hint), count }
     })?;
     settings.access.set_source(path, &text);
     for definition in &mut settings.definitions {

@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use tidings_agent_config::ConfigError;
+use tidings_agent_config::{ConfigError, RejectedSource};
 
 /// Warnings and problems, without duplicates.
 #[derive(Debug, Default)]
@@ -35,10 +35,14 @@ impl Findings {
     }
 
     pub(super) fn add_setting(&mut self, error: &ConfigError) {
-        let before = self.problems.len();
         self.add(error, error.hint());
+    }
+
+    pub(super) fn add_source(&mut self, source: &RejectedSource) {
+        let before = self.problems.len();
+        self.add_setting(&source.error);
         if self.problems.len() > before {
-            self.further_problems += tidings_agent_config::problem_count(error).saturating_sub(1);
+            self.further_problems += source.count.saturating_sub(1);
         }
     }
 }

@@ -56,7 +56,7 @@ pub(super) fn run(flags: &Flags, scope: Scope, outputs: &Outputs) -> u8 {
 fn examine(flags: &Flags, scope: Scope) -> Findings {
     let mut found = Findings::default();
     let (mut settings, unread) = flags.read_all();
-    unread.iter().for_each(|error| found.add_setting(error));
+    unread.iter().for_each(|source| found.add_source(source));
     if !flags.has_files() && unread.is_empty() {
         found.warn("Warning: no configuration file was read, so only flags and defaults were checked");
     }
@@ -111,7 +111,7 @@ fn check_as(user: &ServiceUser, flags: &Flags, mut config: AgentConfig, found: &
     let checked = user.run_as(|| {
         let mut theirs = Findings::default();
         let (settings, unread) = flags.read_all();
-        unread.iter().for_each(|error| theirs.add_setting(error));
+        unread.iter().for_each(|source| theirs.add_source(source));
         settings.warn_of_files(&mut |warning| theirs.warn(warning));
         files::check(&mut config, &mut theirs);
         network::check_privileged_ports(&config, &mut theirs);
