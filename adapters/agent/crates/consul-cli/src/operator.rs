@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use http::Method;
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
 use tidings_agent_command::flags::Switch as _;
 use tidings_agent_command::terminal::{Failure, Terminal};
 use tidings_agent_runtime::util::quote::EscapedText;
@@ -77,26 +77,36 @@ pub async fn transfer_leader(flags: TransferLeaderFlags, terminal: &mut Terminal
     terminal.line("Success").map(|()| 0)
 }
 
+#[derive(Deserialize, Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Autopilot {
+    cleanup_dead_servers: bool,
+    last_contact_threshold: String,
+    max_trailing_logs: u64,
+    min_quorum: u64,
+    server_stabilization_time: String,
+    redundancy_zone_tag: String,
+    disable_upgrade_migration: bool,
+    upgrade_version_tag: String,
+}
+
 flags!(GetConfigFlags, "consul operator autopilot get-config [options]",
     "Shows whether failed voters are replaced automatically." {});
 
 pub async fn get_config(flags: GetConfigFlags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
     let api = flags.common.api(terminal)?;
-    let config: Value = api.get(AUTOPILOT).await?;
-    for name in [
-        "CleanupDeadServers",
-        "LastContactThreshold",
-        "MaxTrailingLogs",
-        "MinQuorum",
-        "ServerStabilizationTime",
-        "RedundancyZoneTag",
-        "DisableUpgradeMigration",
-        "UpgradeVersionTag",
+    let config: Autopilot = api.get(AUTOPILOT).await?;
+    for line in [
+        format!("CleanupDeadServers = {}", config.cleanup_dead_servers),
+        format!("LastContactThreshold = {}", EscapedText(&config.last_contact_threshold)),
+        format!("MaxTrailingLogs = {}", config.max_trailing_logs),
+        format!("MinQuorum = {}", config.min_quorum),
+        format!("ServerStabilizationTime = {}", EscapedText(&config.server_stabilization_time)),
+        format!("RedundancyZoneTag = {:?}", config.redundancy_zone_tag),
+        format!("DisableUpgradeMigration = {}", config.disable_upgrade_migration),
+        format!("UpgradeVersionTag = {:?}", config.upgrade_version_tag),
     ] {
-        match config[name].as_str().filter(|_| !name.ends_with("Tag")) {
-            Some(duration) => terminal.line(format_args!("{name} = {}", EscapedText(duration)))?,
-            None => terminal.line(format_args!("{name} = {}", config[name]))?,
-        }
+        terminal.line(line)?;
     }
     Ok(0)
 }
@@ -111,8 +121,7 @@ flags!(SetConfigFlags, "consul operator autopilot set-config [options]",
 pub async fn set_config(flags: SetConfigFlags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
     let api = flags.common.api(terminal)?;
     let is_on = flags.cleanup_dead_servers.ok_or(Failure::Usage(Some("Specify -cleanup-dead-servers.")))?;
-    let mut config: BTreeMap<String, Value> = api.get(AUTOPILOT).await?;
-    config.insert("CleanupDeadServers".to_owned(), is_on.into());
+    let config = Autopilot { cleanup_dead_servers: is_on, ..api.get(AUTOPILOT).await? };
     api.send(Method::PUT, AUTOPILOT, &config).await?;
     terminal.line("Configuration updated!").map(|()| 0)
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use chrono::SecondsFormat;
 use http::StatusCode;
+use serde::Serialize;
 use serde_json::{Value, json};
 use tidings_agent_runtime::env;
 use tidings_agent_runtime::util::duration;
@@ -20,11 +21,32 @@ use super::agent::VERSION;
 use super::api::ConsulApi;
 use super::servers;
 
+/// A server's entry in the response of either endpoint.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Server {
+    #[serde(rename = "ID")]
+    id: String,
+    address: String,
+    leader: bool,
+    voter: bool,
+    /// The fields that only one endpoint has.
+    #[serde(flatten)]
+    details: Value,
+}
+
+impl Server {
+    fn voter(api: &ConsulApi, node: &str, is_leader: bool, details: Value) -> Server {
+        let [id, address] = id_and_address(api, node);
+        Server { id, address, leader: is_leader, voter: true, details }
+    }
+}
+
 pub(super) async fn configuration(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let is_stale = request.params.consistency().map_err(Response::bad)? == "stale";
     let only = |node: &str, is_leader: bool| {
-        let server = json!({"Node": node, "ProtocolVersion": "3", "Leader": is_leader, "Voter": true});
-        Ok(Response::json(json!({"Servers": [identified(api, node, server)], "Index": 0})))
+        let server = Server::voter(api, node, is_leader, json!({"Node": node, "ProtocolVersion": "3"}));
+        Ok(Response::json(json!({"Servers": [server], "Index": 0})))
     };
     if let Some(host) = single_server(api, is_stale).await? {
         return only(&host.node, host.is_alive);
@@ -43,16 +65,14 @@ pub(super) async fn configuration(api: &ConsulApi, request: &Request) -> Result<
 
 pub(super) async fn health(api: &ConsulApi, _: &Request) -> Result<Response, Response> {
     if let Some(SingleHost { node, is_failing, .. }) = single_server(api, false).await? {
-        let server = json!({
+        let details = json!({
             "Name": node,
             "SerfStatus": Status::Alive.to_string(),
             "Version": VERSION,
             "LastContact": "0s",
             "Healthy": !is_failing,
-            "Leader": true,
-            "Voter": true,
         });
-        return Ok(health_response(!is_failing, 0, &[identified(api, &node, server)]));
+        return Ok(health_response(!is_failing, 0, &[Server::voter(api, &node, true, details)]));
     }
     let (report, view) = (report(api, false).await?, api.control.node().view());
     let servers = servers(api, &report, |row| {
@@ -73,7 +93,7 @@ pub(super) async fn health(api: &ConsulApi, _: &Request) -> Result<Response, Res
     Ok(health_response(report.is_healthy(), report.failure_tolerance, &servers))
 }
 
-fn health_response(is_healthy: bool, failure_tolerance: u8, servers: &[Value]) -> Response {
+fn health_response(is_healthy: bool, failure_tolerance: u8, servers: &[Server]) -> Response {
     let status = if is_healthy { StatusCode::OK } else { StatusCode::TOO_MANY_REQUESTS };
     let body = json!({"Healthy": is_healthy, "FailureTolerance": failure_tolerance, "Servers": servers});
     Response { status, ..Response::json(body) }
@@ -100,20 +120,12 @@ async fn report(api: &ConsulApi, is_stale: bool) -> Result<Arc<ReplicaReport>, R
 }
 
 /// The voters and learners, each with the fields of `describe` and those that both endpoints have.
-fn servers(api: &ConsulApi, report: &ReplicaReport, describe: impl Fn(&ReplicaRow) -> Value) -> Vec<Value> {
+fn servers(api: &ConsulApi, report: &ReplicaReport, describe: impl Fn(&ReplicaRow) -> Value) -> Vec<Server> {
     let server = |row: &ReplicaRow| {
-        let mut server = identified(api, &row.node, describe(row));
-        server["Leader"] = (report.leader.as_ref() == Some(&row.node)).into();
-        server["Voter"] = row.is_voter.into();
-        server
+        let is_leader = report.leader.as_ref() == Some(&row.node);
+        Server { voter: row.is_voter, ..Server::voter(api, &row.node, is_leader, describe(row)) }
     };
     report.replicas.iter().filter(|it| it.is_voter || it.role == Some(Role::Learner)).map(server).collect()
-}
-
-/// Adds a node's ID and address to its entry.
-fn identified(api: &ConsulApi, node: &str, mut server: Value) -> Value {
-    [server["ID"], server["Address"]] = id_and_address(api, node).map(Value::from);
-    server
 }
 
 /// Each is empty if it is unknown.

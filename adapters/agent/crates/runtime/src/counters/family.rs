@@ -94,11 +94,12 @@ fn label_set<'a>(labels: impl Iterator<Item = (&'a str, &'a str)>) -> String {
     if pairs.is_empty() { String::new() } else { format!("{{{}}}", pairs.join(",")) }
 }
 
-/// Consul's JSON format.
-pub fn to_json(families: &[Family], timestamp: &str) -> Value {
+/// Consul's JSON format. Each group of metrics comes with the prefix of its names.
+pub fn to_json(groups: &[(&str, &[Family])], timestamp: &str) -> Value {
     let (mut gauges, mut counters, mut samples) = (Vec::new(), Vec::new(), Vec::new());
-    for Family { name, series } in families {
-        let name = format!("tidings.{name}");
+    let families = groups.iter().flat_map(|(prefix, families)| families.iter().map(move |it| (prefix, it)));
+    for (prefix, Family { name, series }) in families {
+        let name = format!("{prefix}.{name}");
         for (labels, reading) in series {
             let labels: Map<_, _> =
                 labels.iter().map(|(name, value)| ((*name).into(), json!(value))).collect();

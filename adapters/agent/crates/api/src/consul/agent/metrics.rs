@@ -23,15 +23,12 @@ pub(crate) async fn metrics(api: &ConsulApi, request: &Request) -> Response {
         return prometheus(api, request).await;
     }
     let timestamp = env::now().format("%Y-%m-%d %H:%M:%S +0000 UTC").to_string();
-    let mut all = family::to_json(&collect(api, &request.caller).await, &timestamp);
+    let own = collect(api, &request.caller).await;
     // Monitoring for Consul watches this gauge for leaks. Without a garbage collector, resident memory is its equivalent.
-    if api.registry.consul.is_on
-        && let Some((gauges, bytes)) =
-            all["Gauges"].as_array_mut().zip(tidings_agent_runtime::os::resident_bytes())
-    {
-        gauges.push(serde_json::json!({"Name": "consul.runtime.alloc_bytes", "Value": bytes, "Labels": {}}));
-    }
-    Response::json(all)
+    let memory = tidings_agent_runtime::os::resident_bytes()
+        .filter(|_| api.registry.consul.is_on)
+        .map(|bytes| Family::gauge(("runtime.alloc_bytes", bytes)));
+    Response::json(family::to_json(&[("tidings", &own), ("consul", memory.as_slice())], &timestamp))
 }
 
 pub(crate) async fn prometheus(api: &ConsulApi, request: &Request) -> Response {
