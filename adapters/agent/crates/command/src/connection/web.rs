@@ -12,7 +12,6 @@ use http::{Method, StatusCode};
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use tidings_agent_runtime::util::flag_syntax::is_consul_command;
 use tidings_agent_runtime::util::quote::EscapedText;
 use tidings_agent_web::response::{REFUSED_BY, STORE_HOST};
 use tidings_net::dial::DialError;
@@ -119,6 +118,7 @@ impl ApiFlags {
     pub fn client(&self, terminal: &Terminal<'_>) -> Result<HttpClient, Failure> {
         let client =
             HttpClient::new(self.common.client(self.common.server(terminal), RESPONSE_MAX, terminal)?);
+        let client = HttpClient { warns_on_writes: true, ..client };
         Ok(client.in_datacenter(&self.datacenter).allowing_stale(self.stale))
     }
 }
@@ -145,6 +145,8 @@ pub struct HttpClient {
     datacenter: Option<String>,
     /// Reads accept a stale response.
     allows_stale: bool,
+    /// Prints warnings about writes too. Commands that validate their input locally have already printed them.
+    warns_on_writes: bool,
     /// Prints the agent's first warning only.
     warned: Once,
     /// Warns only once of cached responses from an unreachable datacenter.
@@ -250,6 +252,7 @@ impl HttpClient {
             client,
             datacenter: None,
             allows_stale: false,
+            warns_on_writes: false,
             warned: Once::new(),
             warned_of_cache: Once::new(),
         }
@@ -366,9 +369,7 @@ impl HttpClient {
                 .into(),
         ));
         // It is printed at once, since the command may go on for ever.
-        if let Some(warning) = warning.filter(|_| {
-            reads || path.starts_with("/v1/acl/") || is_consul_command() || path.starts_with("/v1/operator/")
-        }) {
+        if let Some(warning) = warning.filter(|_| reads || self.warns_on_writes) {
             self.warned.call_once(|| _ = writeln!(std::io::stderr(), "Warning: {}", EscapedText(&warning)));
         }
         if let Some(age) = reply.headers.get(AGE).and_then(|value| value.to_str().ok()?.parse::<u64>().ok()) {
