@@ -9,6 +9,7 @@ use std::os::unix::fs::FileTypeExt as _;
 
 use tidings_agent_command::style::{self, Style};
 use tidings_agent_command::terminal::Terminal;
+use tidings_agent_runtime::util::flag_syntax::is_consul_command;
 use tidings_agent_runtime::util::quote::Quoted;
 use tidings_agent_runtime::util::spelling::did_you_mean;
 
@@ -101,6 +102,8 @@ pub(super) fn without_command(
             (family_usage(&family), next.map(|next| format!("{family}{next}")))
         }
     };
+    // To Consul, a group of commands is a command too.
+    let status = if is_family && is_consul_command() { 1 } else { NO_COMMAND };
     match (unknown, requested) {
         (Some(name), _) if style::is_interactive() => {
             let text = format!(
@@ -108,12 +111,12 @@ pub(super) fn without_command(
                 Style::Red.paint("Error"),
                 unknown_command(&name)
             );
-            print_stderr(terminal, &text, NO_COMMAND)
+            print_stderr(terminal, &text, status)
         }
         // After the list, so that it has not scrolled out of sight.
-        (Some(name), _) => print_stderr(terminal, &format!("{list}\n{}", unknown_command(&name)), NO_COMMAND),
+        (Some(name), _) => print_stderr(terminal, &format!("{list}\n{}", unknown_command(&name)), status),
         (None, Some(stream)) => print(terminal, stream, &list),
-        (None, None) => print_stderr(terminal, &list, NO_COMMAND),
+        (None, None) => print_stderr(terminal, &list, status),
     }
 }
 

@@ -45,7 +45,7 @@ acl token read -self -format=json; acl token update -id=anonymous -policy-name=p
 acl auth-method delete -name=m && acl auth-method create -name=m -type=jwt -max-token-ttl=1h -config=@jwt.json
 acl auth-method read -name=m; acl auth-method list; acl binding-rule create -method=m -bind-type=role -bind-name=r
 acl binding-rule list; acl set-agent-token default {root}; logout; login -method=m
-catalog; snapshot; operator; nonsense
+catalog; snapshot; operator; kv; kv nonsense; acl; acl token; tls; nonsense
 """
 # What differs between two runs of the same program.
 VOLATILE = {
