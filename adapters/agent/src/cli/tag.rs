@@ -15,12 +15,6 @@ pub(crate) fn pairs(what: &str, texts: &[String]) -> Result<BTreeMap<String, Str
     collect(texts, what, "")
 }
 
-/// Tags as lists of members show them: `key=value,...`.
-pub(crate) fn joined(tags: &BTreeMap<String, String>) -> String {
-    let tags: Vec<String> = tags.iter().map(|(key, value)| format!("{key}={value}")).collect();
-    tags.join(",")
-}
-
 /// Warns of an invalid pattern. Serf's commands send it anyway, and its agents report no reason.
 pub(crate) fn warn_of_pattern(terminal: &mut Terminal<'_>, flag: &str, pattern: &str) {
     if let Err(error) = text::check_expression(pattern) {

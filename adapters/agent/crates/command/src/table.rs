@@ -1,5 +1,7 @@
 //! Text tables.
 
+use std::collections::BTreeMap;
+
 use tidings_agent_runtime::util::quote::EscapedText;
 
 use crate::style::{self, Style};
@@ -32,6 +34,11 @@ pub fn sorted(headings: &str, rows: &[Vec<String>]) -> String {
 /// trailing empty cells stay padded except in the last row. Cells are escaped, since names and tags are untrusted.
 pub fn render(rows: &[Vec<String>]) -> String {
     layout(rows, |_, _, _| None)
+}
+
+/// Formats a map as one cell of `key=value` pairs.
+pub fn pairs(map: &BTreeMap<String, String>, separator: &str) -> String {
+    map.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(separator)
 }
 
 fn layout(rows: &[Vec<String>], style_of: impl Fn(usize, usize, &str) -> Option<Style>) -> String {

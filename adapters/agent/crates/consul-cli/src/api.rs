@@ -1,6 +1,5 @@
 //! Requests, and the input and output that several commands share.
 
-use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read};
 
@@ -115,10 +114,6 @@ pub(crate) fn print_table(
 ) -> Result<u8, Failure> {
     let all: Vec<_> = [headings.split(' ').map(str::to_owned).collect()].into_iter().chain(rows).collect();
     terminal.line(table::render(&all)).map(|()| 0)
-}
-
-pub(crate) fn joined(pairs: &BTreeMap<String, String>, separator: &str) -> String {
-    pairs.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(separator)
 }
 
 /// A query string with the parameters that have a value.

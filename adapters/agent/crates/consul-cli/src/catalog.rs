@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use tidings_agent_command::connection::web::part;
 use tidings_agent_command::flags::Switch as _;
+use tidings_agent_command::table;
 use tidings_agent_command::terminal::{Failure, Terminal};
 use tidings_agent_runtime::util::quote::EscapedText;
 
-use crate::api::{data, joined, pair, print_table, query};
+use crate::api::{data, pair, print_table, query};
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -84,7 +85,7 @@ pub async fn nodes(flags: NodesFlags, terminal: &mut Terminal<'_>) -> Result<u8,
     let row = |it: Node| {
         if flags.detailed {
             let [addresses, meta] =
-                [it.tagged_addresses, it.meta].map(|map| joined(&map.unwrap_or_default(), ", "));
+                [it.tagged_addresses, it.meta].map(|map| table::pairs(&map.unwrap_or_default(), ", "));
             vec![it.node, it.id, it.address, it.datacenter, addresses, meta]
         } else {
             vec![it.node, it.id.split('-').take(1).collect(), it.address, it.datacenter]

@@ -8,12 +8,13 @@ use regex::Regex;
 use serde::Deserialize;
 use tidings_agent_command::connection::web::part;
 use tidings_agent_command::flags::Switch as _;
+use tidings_agent_command::table;
 use tidings_agent_command::terminal::{Context as _, Failure, Terminal, require_words};
 use tidings_agent_runtime::util::quote::EscapedText;
 use tidings_client::protocol::Coordinate;
 
 use crate::agent::Agent;
-use crate::api::{joined, print_table, query};
+use crate::api::{print_table, query};
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -44,7 +45,7 @@ impl Member {
         let columns =
             |kind| [kind, build, self.tag("vsn"), self.tag("dc"), self.tag("segment")].map(str::to_owned);
         match self.tag("role") {
-            _ if is_detailed => row.push(joined(&self.tags, ",")),
+            _ if is_detailed => row.push(table::pairs(&self.tags, ",")),
             "consul" => row.extend(columns("server")),
             "node" => row.extend(columns("client")),
             _ => row.extend(["unknown", "", "", "", ""].map(str::to_owned)),

@@ -204,7 +204,7 @@ fn print_changes(
 /// Each member's state, by name.
 fn states(members: &[Member]) -> BTreeMap<String, String> {
     let state = |member: &Member| {
-        let state = format!("{} {} {}", member.gossip_addr(), member.status, tag::joined(&member.tags));
+        let state = format!("{} {} {}", member.gossip_addr(), member.status, table::pairs(&member.tags, ","));
         (member.name.clone(), state.trim_end().to_owned())
     };
     members.iter().map(state).collect()
@@ -213,7 +213,7 @@ fn states(members: &[Member]) -> BTreeMap<String, String> {
 fn text(members: &[Member], detailed: bool, versions: Option<&Versions>) -> String {
     let row = |member: &Member| {
         let addr = member.gossip_addr().to_string();
-        let mut row = vec![member.name.clone(), addr, member.status.clone(), tag::joined(&member.tags)];
+        let mut row = vec![member.name.clone(), addr, member.status.clone(), table::pairs(&member.tags, ",")];
         if detailed {
             row.push(format!("Protocol Version: {}", member.delegate_cur));
             row.push(format!("Available Protocol Range: [{}, {}]", member.delegate_min, member.delegate_max));

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tidings_agent_api::control_api::traffic::Traffic;
+use tidings_agent_command::table;
 use tidings_agent_runtime::util::help_text;
 use tidings_agent_runtime::util::quote::EscapedText;
 
-use super::super::tag;
 use super::board::{Board, Row};
 
 /// How a piece of text looks.
@@ -206,7 +206,7 @@ fn member(board: &Board, Row { member, since }: &Row, now: Duration, widths: [us
     let columns = widths.into_iter().zip(cells).zip(styles);
     let mut line: Line =
         columns.map(|((width, cell), style)| (style, fit(&EscapedText(&cell).to_string(), width))).collect();
-    line.push((Style::Faint, EscapedText(&tag::joined(&member.tags)).to_string()));
+    line.push((Style::Faint, EscapedText(&table::pairs(&member.tags, ",")).to_string()));
     line
 }
 
