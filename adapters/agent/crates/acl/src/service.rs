@@ -4,14 +4,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use http::{Method, StatusCode};
-use tidings_agent_access::{Caller, Gate, Hash, Identity, Level, Need};
+use tidings_agent_access::{Caller, Gate, Hash, Identity, Level, Need, announces_api};
 use tidings_agent_config::AccessConfig;
 use tidings_agent_runtime::task::boxed;
 use tidings_agent_runtime::util::mutex::lock;
 use tidings_agent_store::api::audited;
 use tidings_agent_store::request::{ACL, TOKEN_CHANGES, TOKENS};
 use tidings_agent_store::service::{Served, StoreService};
-use tidings_agent_store::{ApiError, ReadTarget, StoreBackend, WaitOptions, acl_keys};
+use tidings_agent_store::{ApiError, ReadTarget, StoreBackend, StoreError, WaitOptions, acl_keys};
 use tidings_agent_web::request::Request;
 use tidings_agent_web::response::{Response, written};
 use tokio::sync::{Mutex, Semaphore};
@@ -146,8 +146,9 @@ impl Acls {
                 return audited(self.shared.store.context().name(), &caller, request, Ok(refusal));
             }
         }
+        let served = self.shared.store.run(request, |backend| boxed(self.execute(backend, request))).await;
         let (Served::Here(response) | Served::Forwarded(response)) =
-            self.shared.store.run(request, |backend| boxed(self.execute(backend, request))).await?;
+            served.map_err(|error| self.explain(error))?;
         if response.status == StatusCode::OK && request.method != Method::GET && route != Route::Login {
             match (route, caller.accessor_id()) {
                 (Route::Delete(Kind::Token, id), _) | (Route::Logout, Some(id)) => {
@@ -158,6 +159,21 @@ impl Acls {
             self.catch_up().await;
         }
         Ok(response)
+    }
+
+    /// Hosts up to version 0.4.0 reject ACL requests in a way that looks like an outage.
+    fn explain(&self, error: ApiError) -> ApiError {
+        let store = &self.shared.store;
+        if let ApiError::Store(StoreError::NotTaken(_)) = error
+            && let Some(host) = store.peers().leader
+            && announces_api(&store.context().catalog.node().registry(), &host) == Some(false)
+        {
+            let message = format!(
+                "the store host {host:?} lacks the ACL API; run it with Tidings 0.5.0 or later and api = true in 'access'"
+            );
+            return Response::error(StatusCode::NOT_IMPLEMENTED, message).into();
+        }
+        error
     }
 
     /// Serves a request on the agent that serves the store.

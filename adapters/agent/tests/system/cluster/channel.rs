@@ -39,3 +39,30 @@ async fn the_last_release_works_as_store_host_and_as_client() {
         assert_eq!(get(other.http, "/v1/kv/big/?recurse").await.json().as_array().unwrap().len(), 4);
     }
 }
+
+#[tokio::test]
+#[ignore = "needs a build of the last release: `.ci/long mixed` runs it"]
+async fn an_acl_request_to_an_old_store_host_says_to_upgrade_it() {
+    let Ok(released) = std::env::var("TIDINGS_RELEASED") else {
+        return skipped("released-agent", "TIDINGS_RELEASED does not name an agent without the ACL API");
+    };
+    let dir = tempfile::tempdir().unwrap();
+    let start = |program: &str, name: &str, access: serde_json::Value, flag: &str| {
+        let path = dir.path().join(format!("{name}.json"));
+        let config = json!({"access": access, "encrypt_key": "AAECAwQFBgcICQoLDA0ODw=="});
+        std::fs::write(&path, config.to_string()).unwrap();
+        let flags = [flag, &format!("-config-file={}", path.display())];
+        let mut agent = Agent::of_program(program, Host::own(), dir.path(), name, &flags);
+        agent.come_back();
+        agent
+    };
+    let host = start(&released, "host", json!({}), "-store");
+    let client = start(
+        env!("CARGO_BIN_EXE_tidings"),
+        "client",
+        json!({"api": true}),
+        &format!("-join={}", host.gossip),
+    );
+    let response = put(client.http, "/v1/acl/bootstrap", "").await;
+    assert!(response.text().contains("run it with Tidings 0.5.0"), "{}", response.text());
+}
