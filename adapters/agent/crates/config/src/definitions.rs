@@ -1,7 +1,7 @@
 //! Service and check definitions in configuration files: `service`, `services`, `check`, `checks`. They have the fields
 //! of the HTTP API (`adapters/agent/docs/http.md#services`) in snake case.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
@@ -197,6 +197,20 @@ fn registered(definition: &Definition, allowed: Allowed) -> Result<ParsedStanza,
             Ok(ParsedStanza { service: None, checks: vec![check], unsupported })
         }
     }
+}
+
+/// The first definition of each check that has several, in their given order. Invalid stanzas are skipped.
+pub(crate) fn first_of_redefined_checks(definitions: &[Definition]) -> Vec<Definition> {
+    let (mut firsts, mut redefined) = (BTreeMap::new(), BTreeSet::new());
+    for (index, definition) in definitions.iter().enumerate() {
+        for check in registered(definition, Allowed::ALL).into_iter().flat_map(|it| it.checks) {
+            let first = *firsts.entry(check.id).or_insert(index);
+            if first != index {
+                redefined.insert(first);
+            }
+        }
+    }
+    redefined.into_iter().map(|index| definitions[index].clone()).collect()
 }
 
 #[cfg(test)]

@@ -148,6 +148,19 @@ fn harmless_input_is_accepted_with_a_warning() {
 }
 
 #[test]
+fn a_file_that_is_named_twice_gives_a_check_its_first_status_and_its_last_definition() {
+    if !many_ips_or_skip() {
+        return;
+    }
+    let (site, ip) = (Site::new(), own_ip());
+    site.write("conf/a.hcl", r#"check { id = "disk" name = "a" ttl = "1h" }"#);
+    site.write("conf/b.hcl", r#"check { id = "disk" name = "b" ttl = "1h" status = "passing" }"#);
+    let _agent = site.start(ip, "-config-dir=conf -config-file=conf/a.hcl");
+    let check = &call(ip, "GET", "agent/checks").json()["disk"];
+    assert_eq!([&check["Name"], &check["Status"]], ["a", "critical"]);
+}
+
+#[test]
 fn blocked_endpoints_are_closed_under_our_paths_too() {
     if !many_ips_or_skip() {
         return;

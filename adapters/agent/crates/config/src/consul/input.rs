@@ -11,6 +11,7 @@ use super::arguments::{Arguments, Format};
 use super::files::{Entry, File};
 use super::values::Values;
 use super::{lenient, versions};
+use crate::definitions::first_of_redefined_checks;
 use crate::error::ConfigError;
 use crate::input::hcl::{self, Surprises};
 use crate::input::{file, sources};
@@ -170,7 +171,13 @@ impl Arguments {
             input.merge(source.values);
         }
         // The last definition of an ID wins, so a file counts where it is named last.
-        input.located.definitions.sort_by_cached_key(|it| positions.get(&identity(&it.file)).copied());
+        let definitions = &mut input.located.definitions;
+        let originals = first_of_redefined_checks(definitions);
+        definitions.sort_by_cached_key(|it| positions.get(&identity(&it.file)).copied());
+        // However, a check gets its initial status from its first definition.
+        if !originals.is_empty() && first_of_redefined_checks(definitions) != originals {
+            definitions.splice(..0, originals);
+        }
         input.merge_released(&local_config);
         input.newly_read.retain(|path| !was_read.contains(&identity(path)));
     }
