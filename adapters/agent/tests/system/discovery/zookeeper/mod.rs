@@ -57,6 +57,30 @@ async fn zookeeper_is_a_store() {
     }
 }
 
+#[tokio::test]
+async fn leaving_does_not_delete_a_node_that_a_newer_registration_is_taking_over() {
+    if !is_installed() {
+        return;
+    }
+    let server = Server::alone();
+    for rest in ["/own", "/curator?layout=curator"] {
+        let discovery = open(&server, rest);
+        let register =
+            |port| discovery.register(Registration::new("web", port).host("h").id("web").ttl(LONG)).unwrap();
+        let mut current = register(1);
+        current.accepted().await.unwrap();
+        for port in 2..20 {
+            std::mem::replace(&mut current, register(port)).leave().await.unwrap();
+            current.accepted().await.unwrap();
+            assert_eq!(
+                discovery.list("web").await.unwrap().get("web").map(|it| it.port),
+                Some(port),
+                "{rest}"
+            );
+        }
+    }
+}
+
 /// A program with Curator.
 fn curator(classes: &Path, server: &Server, role: &str, name: &str) -> Process {
     let mut command = java("java", &["curator-x-discovery", "curator-recipes"], classes);

@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use tokio::sync::RwLock;
 use tokio::time::{Instant, timeout_at};
 use zookeeper_client::{Acl, Acls, AuthId, CreateMode, Error as Reason, MultiWriteResult, Permission};
 
@@ -47,6 +48,9 @@ pub(crate) struct ZooKeeper {
     sessions: Mutex<BTreeMap<Duration, Arc<Session>>>,
     /// Services that are being watched.
     watched: Mutex<HashMap<String, Children>>,
+    /// Held exclusively while a registration takes over the node of an older one, and shared during removals. Otherwise the
+    /// older registration could delete the node before the response to the takeover arrives.
+    handover: RwLock<()>,
 }
 
 impl ZooKeeper {
@@ -73,7 +77,7 @@ impl ZooKeeper {
         }
         let servers = Arc::new(Servers::of(&address)?);
         let (sessions, watched) = (Mutex::default(), Mutex::default());
-        Ok(ZooKeeper { servers, layout, prefix, acls, sessions, watched })
+        Ok(ZooKeeper { servers, layout, prefix, acls, sessions, watched, handover: RwLock::default() })
     }
 
     /// The session for a TTL.
@@ -198,6 +202,8 @@ impl ZooKeeper {
         let parent = self.path(&instance.service);
         let (key, data) = (format!("{parent}/{}", instance.id), self.layout.write(instance));
         let failed = |reason| self.servers.error(&key, reason);
+        let is_handover = session.registration(&key).is_some_and(|owner| owner != instance.registration);
+        let _handover = if is_handover { Some(self.handover.write().await) } else { None };
         // An earlier attempt may have succeeded without an answer.
         let attempt = session.pending_deletes().take(link.id(), &key);
         let attempt = attempt.map(|node| DeleteOnDrop::new(&session, node));
@@ -310,7 +316,10 @@ impl Store for ZooKeeper {
     }
 
     fn remove<'a>(&'a self, lease: &'a Lease) -> Boxed<'a, ()> {
-        Box::pin(async { if self.is_handed_over(lease) { Ok(()) } else { self.delete(lease).await } })
+        Box::pin(async {
+            let _no_handover = self.handover.read().await;
+            if self.is_handed_over(lease) { Ok(()) } else { self.delete(lease).await }
+        })
     }
 
     fn read<'a>(&'a self, service: &'a str, after: Option<Version>) -> Boxed<'a, (Vec<Instance>, Version)> {
