@@ -143,7 +143,7 @@ impl Node {
             Input::Timeout => {}
             Input::Datagram { from, payload } => self.on_datagram(from, payload),
             Input::Stream { id, event } => self.on_stream(id, event),
-            Input::Stalled(stalled) => self.swim.stall.set(&mut self.cx, stalled),
+            Input::Stalled(stalled) => self.swim.set_stalled(&mut self.cx, stalled),
             Input::Command { token, command } => self.on_command(token, command),
             Input::Resolved { id, result } => self.swim.on_resolved(&mut self.cx, id, result),
             Input::Persisted { id, result } => {

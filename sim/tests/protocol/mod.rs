@@ -36,6 +36,7 @@ mod rings;
 mod scale;
 mod security;
 mod seeds;
+mod stalls;
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -28,6 +28,8 @@ use crate::wire::message::{Alive, Ping, Source};
 pub(crate) const CONFLICTS_MAX: usize = 64;
 /// Pings to the address that had the name. Most of them may be lost.
 const PINGS: u32 = 6;
+/// A stall starts the pings over, until this many have been sent in all.
+const PINGS_MAX: u32 = 3 * PINGS;
 
 /// Current and recent address conflicts, by name.
 #[derive(Clone, Debug, Default)]
@@ -39,7 +41,10 @@ struct AddressConflict {
     pinged: SocketAddr,
     /// Sequence number of the pings.
     seq: u32,
+    /// Number of pings since the last stall.
     pings: u32,
+    /// Number of pings in all, except while the socket was blocked.
+    sent: u32,
     /// When the next step is due.
     due: Time,
     /// All pings timed out.
@@ -148,6 +153,7 @@ impl Swim {
             pinged,
             seq,
             pings: 0,
+            sent: 0,
             due: cx.now,
             silent: false,
             moved: false,
@@ -162,6 +168,7 @@ impl Swim {
     fn send_conflict_ping(&mut self, cx: &mut Context, name: &Name) {
         let Some(conflict) = self.conflicts.0.get_mut(name) else { return };
         conflict.pings += 1;
+        conflict.sent += u32::from(!self.stall.is_stalled());
         conflict.due = cx.now + if conflict.pings < PINGS { gap(cx) } else { 2 * gap(cx) };
         cx.timers.set(Key::AddressConflict(name.clone()), conflict.due);
         let claim = if **name == *self.me {
@@ -191,7 +198,7 @@ impl Swim {
             // This node was paused or could not send, so its pings do not count.
             conflict.pings = 0;
         }
-        if conflict.pings < PINGS {
+        if conflict.pings < PINGS && conflict.sent < PINGS_MAX {
             return self.send_conflict_ping(cx, name);
         }
         conflict.silent = true;

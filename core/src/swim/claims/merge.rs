@@ -301,10 +301,6 @@ impl Swim {
             "the deadline of a suspicion is cancelled when it ends"
         );
         let Some(member) = member else { return };
-        if let Some(until) = self.stall.deaf_until(cx) {
-            // A refutation may be waiting in the receive buffer.
-            return cx.timers.set(Key::Suspicion(member.identity.name.clone()), until);
-        }
         let confirmations = suspicion.map_or(0, Suspicion::confirmations);
         cx.trace(|| Decision::SuspicionOver { member: member.identity.name.clone(), confirmations });
         let (node, me) = (member.identity.name.clone(), self.me.clone());

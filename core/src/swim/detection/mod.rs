@@ -9,6 +9,7 @@
 //! | `firewall.rs` | members whose port looks closed while they run |
 //! | `awareness.rs` | local health |
 //! | `stall.rs` | what waits while the socket is blocked |
+//! | `grace.rs` | how long stalls may postpone a suspicion |
 //! | `restart.rs` | announced restarts |
 //! | `diagnostic_probe.rs` | extra pings for a diagnosis |
 
@@ -16,6 +17,7 @@ pub(super) mod awareness;
 pub(super) mod confirmation;
 pub(crate) mod diagnostic_probe;
 pub(super) mod firewall;
+mod grace;
 mod probe;
 mod probe_history;
 pub(crate) mod probe_state;

@@ -123,6 +123,16 @@ impl Swim {
         }
     }
 
+    /// Pings a random alive member, whose ack will show that this node has caught up with its datagrams.
+    pub(super) fn ping_any_member(&mut self, cx: &mut Context) {
+        let me = self.me.clone();
+        for member in self.members.random(&mut cx.rng, 1, |it| it.state == State::Alive && *it.name() != *me)
+        {
+            let seq = self.probing.seq();
+            self.ping(cx, member.addr(), member.name(), seq, None);
+        }
+    }
+
     /// The suspicion to send with a ping to this member, if any.
     pub(crate) fn suspect_info(&self, cx: &Context, node: &str) -> Option<SuspectInfo> {
         doubt(cx, self.members.known(node)?)
@@ -319,6 +329,7 @@ impl Swim {
 
     /// Handles an ack for the running probe or a forwarded ping. Returns the round trip if it was measured.
     pub(crate) fn on_ack(&mut self, cx: &mut Context, from: SocketAddr, seq: u32) -> Option<RoundTrip> {
+        self.stall.on_ack(seq);
         if let Some(probe) = self.probing.current.take_if(|probe| probe.seq == seq) {
             self.awareness.on_success(cx);
             self.probing.history.timely_acks =

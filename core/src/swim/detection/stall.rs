@@ -15,6 +15,8 @@ pub(crate) struct Stall {
     /// When the last stall ended; `None`: there was none.
     resumed_at: Option<Time>,
     held: SmallVec<[Tick; 4]>,
+    /// The sequence number of the last ack that this node has read, even if the ack came too late for its probe.
+    last_ack: u32,
 }
 
 impl Stall {
@@ -49,12 +51,21 @@ impl Stall {
         if self.stalled { Some(now) } else { self.resumed_at }
     }
 
+    pub(super) const fn on_ack(&mut self, seq: u32) {
+        self.last_ack = seq;
+    }
+
+    /// Whether the last ack was for a later ping than this one. Sequence numbers wrap around.
+    pub(super) const fn has_ack_after(&self, seq: u32) -> bool {
+        self.last_ack.wrapping_sub(seq) as i32 > 0
+    }
+
     pub(crate) const fn is_stalled(&self) -> bool {
         self.stalled
     }
 
     /// The socket blocks or unblocks. Unblocking makes all deferred ticks due.
-    pub(crate) fn set(&mut self, cx: &mut Context, stalled: bool) {
+    pub(super) fn set(&mut self, cx: &mut Context, stalled: bool) {
         self.stalled = stalled;
         if !stalled {
             self.on_awake(cx.now);

@@ -10,6 +10,7 @@ use core::time::Duration;
 use smallvec::SmallVec;
 
 use crate::config;
+use crate::swim::detection::grace::Grace;
 use crate::time::Time;
 
 /// Members that must find a port closed. One or two may sit behind a firewall that rejects connections.
@@ -31,8 +32,7 @@ pub(crate) struct Suspicion {
     closed_port: Option<ClosedPort>,
     /// Some member knows that the suspect's port looks closed while it runs.
     is_firewalled: bool,
-    /// The end of the last stall after which this node asked the suspect for a missed refutation.
-    asked_after: Option<Time>,
+    pub(super) grace: Grace,
 }
 
 /// Evidence that the suspect's process has ended: the kernel accepts connections for one that is only slow.
@@ -68,13 +68,8 @@ impl Suspicion {
             members,
             closed_port: None,
             is_firewalled: false,
-            asked_after: None,
+            grace: Grace::default(),
         }
-    }
-
-    /// Whether the suspect has yet to be asked after the stall that ended at this time. Records that it is asked now.
-    pub(crate) fn ask_once_after(&mut self, stall_end: Time) -> bool {
-        self.asked_after.replace(stall_end) != Some(stall_end)
     }
 
     /// Switches to fast detection: the time-outs of a small cluster, and a closed port as evidence.

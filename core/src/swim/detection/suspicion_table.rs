@@ -3,6 +3,7 @@
 //! A suspicion waits for confirmations, but the members that could give them may die meanwhile. So from the minimum
 //! time-out on, this node checks whether enough of them are left.
 
+use alloc::vec::Vec;
 use core::time::Duration;
 
 use hashbrown::HashMap;
@@ -10,7 +11,7 @@ use hashbrown::HashMap;
 use crate::context::Context;
 use crate::swim::Swim;
 use crate::swim::detection::restart::is_restarting;
-use crate::swim::detection::suspicion::{Suspicion, bounds};
+use crate::swim::detection::suspicion::Suspicion;
 use crate::swim::table::member::State;
 use crate::swim::table::members::Name;
 use crate::time::Time;
@@ -37,6 +38,20 @@ impl Suspicions {
 
     pub(crate) fn get(&self, name: &str) -> Option<&Suspicion> {
         self.by_name.get(name)
+    }
+
+    pub(super) fn get_mut(&mut self, name: &str) -> Option<&mut Suspicion> {
+        self.by_name.get_mut(name)
+    }
+
+    /// Takes the suspects whose grace period waits for the socket. They are sorted, so that a run can be replayed.
+    pub(super) fn take_blocked(&mut self) -> Vec<Name> {
+        let all = self.by_name.iter_mut();
+        let mut names: Vec<Name> = all
+            .filter_map(|(name, it)| core::mem::take(&mut it.grace.is_blocked).then(|| name.clone()))
+            .collect();
+        names.sort_unstable();
+        names
     }
 
     pub(crate) fn names(&self) -> impl Iterator<Item = &Name> {
@@ -130,49 +145,40 @@ impl Swim {
     }
 
     /// Extends a suspicion for which fast detection has ceased to apply: the suspect restarts, a member without fast detection
-    /// has joined, or this node has stalled and may have missed the refutation. Returns the earliest time at which it may end.
-    fn review_suspicion(&mut self, cx: &mut Context, name: &Name) -> Option<Time> {
+    /// has joined, or this node has stalled and may have missed the refutation.
+    fn review_suspicion(&mut self, cx: &mut Context, name: &Name) {
         let is_fast = self.has_fast_detection();
-        let suspicion = self.suspicions.by_name.get_mut(name)?;
-        let stalled = self.stall.last_stalled(cx.now).filter(|at| *at >= suspicion.start());
-        let resumed = stalled.filter(|_| is_fast);
+        let Some(suspicion) = self.suspicions.get_mut(name) else { return };
+        let has_stalled = self.stall.last_stalled(cx.now).is_some_and(|at| at >= suspicion.start());
         let restart = is_restarting(cx, name).then_some(cx.config.suspicion.restart);
-        let is_exempt = !is_fast || resumed.is_some() || restart.is_some();
+        let is_exempt = !is_fast || has_stalled || restart.is_some();
         if is_exempt && suspicion.extend(&cx.config, restart.unwrap_or_default()) {
             let remaining = suspicion.deadline().since(cx.now);
             cx.trace(|| Decision::SuspicionExtended { member: name.clone(), remaining });
         }
-        let (listen_time, _) = bounds(&cx.config, 1);
-        let (listened, first_check) = (resumed.map(|at| at + listen_time), suspicion.first_check());
-        if listened.is_some_and(|at| at > cx.now) {
-            self.request_missed_refutation(cx, name);
-        } else if !is_fast
-            && cx.config.suspicion.hearing.is_some()
-            && !self.stall.is_stalled()
-            && stalled.is_some_and(|until| suspicion.ask_once_after(until))
-        {
-            // Without fast detection, the suspicion waits only for the reply.
-            self.request_missed_refutation(cx, name);
-            return Some(first_check.max(cx.now + cx.config.gossip.interval));
+    }
+
+    /// When to check a suspicion again, or `None` if it has timed out.
+    fn next_suspicion_check(&self, cx: &Context, name: &str) -> Option<Time> {
+        let suspicion = self.suspicions.get(name).filter(|suspicion| suspicion.deadline() > cx.now)?;
+        if suspicion.first_check() > cx.now {
+            return Some(suspicion.first_check());
         }
-        listened.max(Some(first_check))
+        // Unconfirmed suspects count as confirmers: a slow member suspects many, which must not shorten its timeouts.
+        let remaining =
+            self.members.trie().live().saturating_sub(self.suspicions.confirmed_beside(suspicion));
+        let next = (cx.now + cx.config.gossip.interval).min(suspicion.deadline());
+        (!suspicion.lacks_confirmers(&cx.config.suspicion, remaining)).then_some(next)
     }
 
     /// After the minimum time-out: ends the suspicion, or schedules another check.
     pub(crate) fn on_suspicion_due(&mut self, cx: &mut Context, name: &Name) {
-        if let Some(earliest) = self.review_suspicion(cx, name).filter(|earliest| *earliest > cx.now) {
-            return cx.timers.set(Key::Suspicion(name.clone()), earliest);
+        self.review_suspicion(cx, name);
+        let next_check = self.next_suspicion_check(cx, name);
+        let grace_check = self.advance_grace(cx, name, next_check.is_none());
+        match next_check.or(grace_check) {
+            Some(at) => cx.timers.set(Key::Suspicion(name.clone()), at),
+            None => self.on_suspicion_over(cx, name),
         }
-        if let Some(suspicion) = self.suspicions.get(name).filter(|suspicion| suspicion.deadline() > cx.now) {
-            // Unconfirmed suspects count as confirmers: a slow member suspects many, which must not shorten its
-            // time-outs.
-            let there =
-                self.members.trie().live().saturating_sub(self.suspicions.confirmed_beside(suspicion));
-            if !suspicion.lacks_confirmers(&cx.config.suspicion, there) {
-                let next = (cx.now + cx.config.gossip.interval).min(suspicion.deadline());
-                return cx.timers.set(Key::Suspicion(name.clone()), next);
-            }
-        }
-        self.on_suspicion_over(cx, name);
     }
 }

@@ -1,0 +1,145 @@
+//! The grace period that a suspect gets after this node has stalled (`core/docs/gossip.md#local-stalls`).
+//!
+//! Every stall starts the period again, so it needs a limit. Elapsed time alone would not do, because a node that hardly runs
+//! may have the refutation deep in its receive buffer. The limit therefore also counts the pings that the suspect has ignored,
+//! and requires evidence that this node would have read a response.
+
+use core::time::Duration;
+
+use crate::config::Config;
+use crate::context::Context;
+use crate::swim::Swim;
+use crate::swim::detection::suspicion::bounds;
+use crate::time::Time;
+use crate::timers::Key;
+
+/// Number of pings that a suspect must ignore after its timeout.
+const PINGS_MIN: u8 = 3;
+/// After this many pings, the grace period ends even if this node may be behind with its datagrams.
+const PINGS_MAX: u8 = 60;
+
+/// The state of one suspicion's grace period.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Grace {
+    last_ping: Option<Time>,
+    /// Number of pings since the suspicion timed out, and the time of the first one.
+    pings: u8,
+    first_ping: Time,
+    /// The sequence number of ping number [`PINGS_MIN`].
+    seq: u32,
+    /// How many datagrams this node had received at the last ping.
+    datagrams: u64,
+    /// Set once the limit is reached. No stall moves it.
+    end: Option<Time>,
+    /// The next step waits for the socket.
+    pub(super) is_blocked: bool,
+}
+
+impl Grace {
+    /// A new stall warrants one ping. After the timeout, the pings repeat.
+    fn next_ping(&self, config: &Config, stalled_at: Time, has_timed_out: bool) -> Time {
+        match self.last_ping {
+            None => Time::ZERO,
+            Some(at) if has_timed_out => at + ping_interval(config),
+            Some(at) if at < stalled_at => at + listen_time(config),
+            Some(_) => Time::MAX,
+        }
+    }
+
+    /// The earliest time at which ignored pings can end the grace period.
+    fn limit(&self, config: &Config) -> Time {
+        self.first_ping + listen_time(config).max(config.suspicion.hearing.unwrap_or_default())
+    }
+}
+
+/// Less than a probe interval, so that a loop that runs once per interval pings on every turn. At least the wait for a
+/// response, so that pings alone cannot prolong the grace period.
+fn ping_interval(config: &Config) -> Duration {
+    (config.probe.interval / 4 * 3).max(config.gossip.interval)
+}
+
+fn listen_time(config: &Config) -> Duration {
+    bounds(config, 1).0
+}
+
+impl Swim {
+    /// Asks a suspect for a refutation that this node may have missed during a stall. Returns when to check again, or `None`
+    /// if stalls do not keep the suspicion from ending.
+    pub(super) fn advance_grace(
+        &mut self,
+        cx: &mut Context,
+        name: &str,
+        has_timed_out: bool,
+    ) -> Option<Time> {
+        let suspicion = self.suspicions.get(name)?;
+        let stalled_at = self.stall.last_stalled(cx.now)?;
+        if stalled_at < suspicion.start() {
+            return self.stall.deaf_until(cx);
+        }
+        let mut grace = suspicion.grace;
+        let end = grace.end.or_else(|| self.grace_end(cx, &grace, stalled_at)).filter(|end| *end > cx.now)?;
+        let next = if grace.end.is_some() {
+            end
+        } else if self.stall.is_stalled() {
+            grace.is_blocked = true;
+            end
+        } else if self.is_grace_used_up(cx, &grace) {
+            // Timers run before the datagrams that arrived during a pause are read.
+            *grace.end.insert(end.min(cx.now + cx.config.gossip.interval / 2))
+        } else {
+            if grace.next_ping(&cx.config, stalled_at, has_timed_out) <= cx.now {
+                self.ping_in_grace(cx, name, &mut grace, has_timed_out);
+            }
+            end.min(grace.next_ping(&cx.config, stalled_at, has_timed_out))
+        };
+        self.suspicions.get_mut(name)?.grace = grace;
+        Some(next)
+    }
+
+    /// When the grace period ends unless this node stalls again.
+    fn grace_end(&self, cx: &Context, grace: &Grace, stalled_at: Time) -> Option<Time> {
+        let hearing = cx.config.suspicion.hearing;
+        if self.has_fast_detection() {
+            return Some(stalled_at + listen_time(&cx.config).max(hearing.unwrap_or_default()));
+        }
+        // Without fast detection, the suspicion waits only for the response to one ping.
+        let pinged_at = grace.last_ping.filter(|at| *at >= stalled_at).unwrap_or(cx.now);
+        Some((stalled_at + hearing?).max(pinged_at + cx.config.gossip.interval))
+    }
+
+    fn is_grace_used_up(&self, cx: &Context, grace: &Grace) -> bool {
+        // Datagrams are read in order, so an ack for a later ping shows that no response is waiting. So does silence.
+        let is_silent = cx.metrics.datagrams_in == grace.datagrams;
+        let has_caught_up = self.stall.has_ack_after(grace.seq) || is_silent;
+        cx.now >= grace.limit(&cx.config) && grace.pings >= if has_caught_up { PINGS_MIN } else { PINGS_MAX }
+    }
+
+    fn ping_in_grace(&mut self, cx: &mut Context, name: &str, grace: &mut Grace, has_timed_out: bool) {
+        self.request_missed_refutation(cx, name);
+        (grace.last_ping, grace.datagrams) = (Some(cx.now), cx.metrics.datagrams_in);
+        if !has_timed_out {
+            return;
+        }
+        grace.pings = grace.pings.saturating_add(1);
+        match grace.pings {
+            1 => grace.first_ping = cx.now,
+            PINGS_MIN => grace.seq = self.probing.next_seq,
+            _ => {}
+        }
+        if grace.pings >= PINGS_MIN && !self.stall.has_ack_after(grace.seq) {
+            self.ping_any_member(cx);
+        }
+    }
+
+    /// Handles [`Input::Stalled`](crate::Input::Stalled).
+    pub(crate) fn set_stalled(&mut self, cx: &mut Context, is_stalled: bool) {
+        if is_stalled == self.stall.is_stalled() {
+            return;
+        }
+        self.stall.set(cx, is_stalled);
+        // The socket may be blocked again by the time that these timers expire.
+        for name in self.suspicions.take_blocked() {
+            cx.timers.set(Key::Suspicion(name), cx.now);
+        }
+    }
+}
