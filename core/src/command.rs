@@ -83,6 +83,9 @@ pub enum Command {
     /// The node replies with [`Reply::Examined`] within seconds.
     Examine,
     /// Send a user event to all members.
+    ///
+    /// While a lone node makes its first attempt to join, events and queries wait for that attempt, and so do their
+    /// replies. The wait is at most two stream timeouts (20 s by default).
     UserEvent {
         /// The event's name.
         name: String,
@@ -91,7 +94,7 @@ pub enum Command {
         /// Whether receivers may drop this event in favor of a newer one with the same name.
         coalesce: bool,
     },
-    /// Send a query to the cluster. The node replies immediately with [`Reply::QueryStarted`], then delivers each
+    /// Send a query to the cluster. The node replies with [`Reply::QueryStarted`], then delivers each
     /// response as an [`Event::Answer`](crate::Event::Answer).
     Query(Box<QueryParams>),
     /// Answer a query delivered as [`Event::Query`](crate::Event::Query).

@@ -1,12 +1,17 @@
 //! Replies that are delayed until their command has taken effect.
 
+use alloc::boxed::Box;
+use alloc::format;
 use alloc::vec::Vec;
 
-use crate::command::{CommandError, Reply, Token};
+use crate::command::{Command, CommandError, Reply, Token};
 use crate::context::{Context, reply};
 use crate::swim::Swim;
 use crate::swim::spreading::gossip::Class;
 use crate::time::Time;
+
+/// Maximum number of commands that wait for a join.
+const HELD_MAX: usize = 1024;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Deferred(Vec<DeferredReply>);
@@ -18,6 +23,8 @@ enum DeferredReply {
     Update { token: Token, classes: &'static [Class], until: Time },
     /// Waits until it is known whether another live member has this node's name.
     Join { token: Token, reply: Reply },
+    /// The command itself waits until the first attempt to join has ended.
+    Held { token: Token, command: Box<Command> },
 }
 
 impl Deferred {
@@ -45,6 +52,32 @@ impl Deferred {
         self.0.push(DeferredReply::Join { token, reply });
     }
 
+    /// Keeps a command for [`take_commands`](Self::take_commands), or rejects it if too many are waiting.
+    pub(crate) fn hold(&mut self, cx: &mut Context, token: Token, command: Command) {
+        if self.0.len() >= HELD_MAX {
+            let text =
+                format!("{HELD_MAX} events and queries are waiting for this node to join; try again later");
+            return reply(cx, token, Err(CommandError::Invalid(text)));
+        }
+        self.0.push(DeferredReply::Held { token, command: Box::new(command) });
+    }
+
+    pub(crate) fn holds_commands(&self) -> bool {
+        self.0.iter().any(|it| matches!(it, DeferredReply::Held { .. }))
+    }
+
+    /// Removes the held commands, oldest first.
+    pub(crate) fn take_commands(&mut self) -> Vec<(Token, Command)> {
+        let mut commands = Vec::new();
+        for waiting in core::mem::take(&mut self.0) {
+            match waiting {
+                DeferredReply::Held { token, command } => commands.push((token, *command)),
+                other => self.0.push(other),
+            }
+        }
+        commands
+    }
+
     /// Another living member has this node's name.
     pub(crate) fn on_name_taken(&mut self, cx: &mut Context) {
         self.0.retain(|waiting| match waiting {
@@ -53,7 +86,7 @@ impl Deferred {
                 reply(cx, *token, Err(CommandError::NameTaken { name, contacted }));
                 false
             }
-            DeferredReply::Join { .. } | DeferredReply::Update { .. } => true,
+            DeferredReply::Join { .. } | DeferredReply::Update { .. } | DeferredReply::Held { .. } => true,
         });
     }
 
@@ -66,6 +99,7 @@ impl Deferred {
                     (swim.has_sent(classes) || *until <= cx.now, *token, Reply::Done)
                 }
                 DeferredReply::Join { token, reply } => (is_name_settled, *token, reply.clone()),
+                DeferredReply::Held { .. } => return true,
             };
             if is_due {
                 reply(cx, token, Ok(answer));

@@ -77,6 +77,10 @@ pub(crate) enum Key {
     Restart(Arc<str>),
     /// This node stops counting as recently started.
     Young,
+    /// Events and queries stop waiting for this lone node's attempt to join.
+    FirstJoin,
+    /// No further rejoin has followed one that failed.
+    NextRejoin,
     /// Another ping from an unknown member may lead to a reconnect.
     UnknownPing,
     /// SWIM forgets a dead or left member.

@@ -77,7 +77,8 @@ impl Handle {
     /// Sets the seed addresses that the node keeps trying to join in the background, replacing any earlier seeds.
     ///
     /// Because the node retries, members can start in any order. The node emits
-    /// [`Event::SeedsTried`](tidings_core::Event::SeedsTried) after each round of attempts.
+    /// [`Event::SeedsTried`](tidings_core::Event::SeedsTried) after each round of attempts. If the node is alone,
+    /// [`user_event`](Self::user_event) and [`query`](Self::query) wait for the first round, by default for at most 20 s.
     ///
     /// # Errors
     /// Fails if the node has left the cluster.

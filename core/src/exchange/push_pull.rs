@@ -221,6 +221,7 @@ impl Node {
             self.swim.merge_nodes(&mut self.cx, peer, nodes());
         }
         self.deliver_notices();
+        self.swim.shorten_first_attempt(&mut self.cx);
         if state.user_state.is_empty() {
             return Ok(PeerDigests::default());
         }

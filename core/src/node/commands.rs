@@ -8,6 +8,7 @@ use crate::node::Node;
 use crate::registry::command::{RegistryCommand, RegistryError};
 use crate::requests::RequestError;
 use crate::serf::Leaving;
+use crate::swim::joining::first_attempt::is_in_first_attempt;
 use crate::swim::joining::join_table::JoinRequest;
 use crate::swim::spreading::gossip::Class;
 use crate::timers::Key;
@@ -18,6 +19,9 @@ impl Node {
         self.cx.cause = Cause::Command;
         if let Err(error) = self.admit(&command) {
             return reply(&mut self.cx, token, Err(error));
+        }
+        if needs_clocks(&self.cx, &command) && (self.awaits_clocks() || self.deferred.holds_commands()) {
+            return self.deferred.hold(&mut self.cx, token, command);
         }
         let Node { cx, config, swim, serf, registry, requests, deferred, .. } = self;
         let result = match command {
@@ -95,6 +99,25 @@ impl Node {
         reply(cx, token, result);
     }
 
+    fn awaits_clocks(&self) -> bool {
+        is_in_first_attempt(&self.cx) && matches!(self.serf.leaving, Leaving::No | Leaving::Joining(_))
+    }
+
+    /// Runs the commands that have waited for the first attempt to join, if it has ended.
+    pub(super) fn release_held_commands(&mut self) {
+        if !self.deferred.holds_commands() || self.awaits_clocks() {
+            return;
+        }
+        for (token, command) in self.deferred.take_commands() {
+            if self.serf.leaving != Leaving::No && !self.swim.others_alive() {
+                reply(&mut self.cx, token, Err(CommandError::SendAfterLeave));
+            } else {
+                self.on_command(token, command);
+            }
+        }
+        self.deliver_notices();
+    }
+
     /// Rejects a command that cannot reach the cluster, because the node has left it or has lost its name.
     fn admit(&self, command: &Command) -> Result<(), CommandError> {
         let leaving = self.serf.leaving;
@@ -110,6 +133,17 @@ impl Node {
             }
             _ => Ok(()),
         }
+    }
+}
+
+/// Whether a command sends an event or a query. One that is too large does not count, so that it fails at once.
+fn needs_clocks(cx: &Context, command: &Command) -> bool {
+    match command {
+        Command::UserEvent { name, payload, .. } | Command::Announce { name, payload, .. } => {
+            name.len() + payload.len() <= cx.config.events.size_limit
+        }
+        Command::Query(params) => params.name.len() + params.payload.len() <= cx.config.queries.size_limit,
+        _ => false,
     }
 }
 

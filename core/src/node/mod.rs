@@ -176,6 +176,9 @@ impl Node {
                 self.advance_leave();
                 self.deliver_notices();
             }
+            if !self.deferred.is_empty() {
+                self.release_held_commands();
+            }
             if let Some(requests) = &mut self.requests {
                 requests.start_waiting(&mut self.cx, &mut self.swim);
             }
@@ -371,6 +374,8 @@ impl Node {
             Key::Forget(name) => swim.on_forget(cx, &name),
             // These timers only matter while they are set.
             Key::AddressChanged(_) | Key::Restart(_) | Key::Young | Key::UnknownPing => {}
+            Key::FirstJoin => self.release_held_commands(),
+            Key::NextRejoin => swim.end_first_attempt_if_idle(cx),
             Key::AddressConflict(name) => swim.on_address_conflict_due(cx, &name),
             Key::Forward(seq) => swim.on_forward_over(cx, seq),
             Key::Stream(id) => swim.on_stream_over(cx, id),

@@ -14,6 +14,7 @@ mod doctor;
 mod duplicates;
 mod events;
 mod fail;
+mod first_join;
 mod former_members;
 mod gossip;
 mod hostile;

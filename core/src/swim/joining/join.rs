@@ -75,6 +75,9 @@ impl Swim {
         if self.joins.joins.len() >= JOINS_MAX {
             return Err(CommandError::TooManyJoins);
         }
+        if !request.seeds || self.is_first_round() {
+            self.begin_first_attempt(cx);
+        }
         let mut join = Join {
             token: request.token,
             old_events: request.old_events,
@@ -139,6 +142,7 @@ impl Swim {
         if self.joins.joins.get(&id).is_some_and(|join| join.running == 0)
             && let Some(join) = self.joins.joins.remove(&id)
         {
+            self.on_join_over(cx, &join);
             let Join { token, announce, seeds, contacted, itself, failures, .. } = join;
             self.notices.push(Notice::JoinEnded(JoinOutcome {
                 token,

@@ -4,11 +4,13 @@
 //! |---|---|
 //! | `join.rs`, `join_table.rs` | a join through given addresses |
 //! | `seeds.rs` | repeated joins through seed addresses |
+//! | `first_attempt.rs` | how long events and queries wait for a join |
 //! | `reconnect.rs` | finding former members again, without merging with another cluster |
 //! | `push_pull.rs` | scheduling a push/pull, and merging its members |
 //! | `dial.rs`, `streams.rs` | opening, accepting and closing streams |
 
 mod dial;
+pub(crate) mod first_attempt;
 mod join;
 pub(crate) mod join_table;
 mod push_pull;

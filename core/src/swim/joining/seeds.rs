@@ -111,6 +111,11 @@ impl Swim {
         }
     }
 
+    /// Whether no round has ended since the seeds were set.
+    pub(super) fn is_first_round(&self) -> bool {
+        self.search.as_ref().is_some_and(|search| search.rounds == 0 && search.failed == 0)
+    }
+
     /// Whether the seeds are to be joined with replay.
     pub(super) fn seeks_with_replay(&self) -> bool {
         self.search.as_ref().is_some_and(|search| search.seeds.replay)
