@@ -223,3 +223,40 @@ fn a_newcomer_can_leave_while_a_former_member_owns_most_records() {
     cluster.run(secs(1)).command(NEWCOMER, set("done", Some("yes")));
     leave(&mut cluster, NEWCOMER).unwrap();
 }
+
+#[test]
+fn a_leave_finds_the_reachable_peers_among_silent_ones() {
+    each_seed(0..20, |seed| {
+        for is_frozen in [false, true] {
+            let mut cluster = Cluster::lan(12).seed(seed).registry().start();
+            cluster.run(secs(5));
+            if is_frozen {
+                (3..12).for_each(|host| _ = cluster.freeze(host));
+            } else {
+                cluster.partition(&[0, 1, 2]);
+            }
+            cluster.run(ms(500)).command(0, set("done", Some("yes")));
+            leave(&mut cluster, 0).unwrap();
+            assert!(readers(&cluster, "done") > 0);
+        }
+    });
+}
+
+#[test]
+fn a_cluster_can_shut_down_after_a_failure_but_a_minority_reports_its_lost_writes() {
+    for (leaving, expected) in [(6, Ok(Reply::Done)), (3, Err(CommandError::LeaveUnconfirmed))] {
+        for gap in [ms(0), secs(60)] {
+            let mut cluster = Cluster::lan(7).registry().start();
+            cluster.partition(&(leaving..7).collect::<Vec<_>>()).run(secs(60));
+            let mut tokens = Vec::new();
+            for host in 0..leaving {
+                cluster.run(gap).command(host, set("done", Some("yes")));
+                tokens.push((host, cluster.leave(host)));
+            }
+            let results: Vec<_> =
+                tokens.into_iter().map(|(host, token)| cluster.answer(host, token)).collect();
+            assert_eq!(results.last(), Some(&expected));
+            assert!(expected.is_err() || results.iter().all(Result::is_ok), "{results:?}");
+        }
+    }
+}

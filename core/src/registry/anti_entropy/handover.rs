@@ -24,6 +24,7 @@ use crate::time::Time;
 use crate::timers::Key;
 
 /// Number of peers that get the records at once, so that a dead one causes no delay. One confirmation is enough.
+/// A peer that has not responded by the next tick does not count, although its session stays open.
 const PEERS: usize = 3;
 /// Maximum duration of a handover that keeps making progress, in broadcast timeouts.
 const TIMEOUTS_MAX: u32 = 12;
@@ -87,26 +88,24 @@ impl Registry {
     /// Opens sessions with more peers, or gives up. Runs in time proportional to the number of members.
     pub(crate) fn on_handover_tick(&mut self, cx: &mut Context, swim: &mut Swim) {
         let Some(handover) = self.sync.handover.as_mut().filter(|it| it.outcome.is_none()) else { return };
-        // A failed member may be running behind a partition.
-        let stays = |it: &&Member| {
-            matches!(it.status, Status::Alive | Status::Failed) && it.identity.keeps_registry()
-        };
+        let stays = |it: &&Member| it.status == Status::Alive && it.identity.keeps_registry();
         let staying = swim.members.view().iter().filter(stays);
-        if staying.clone().next().is_none() {
+        if staying.clone().next().is_none() && !may_be_cut_off(cx, swim) {
             handover.outcome = Some(LeaveOutcome::Done);
             return;
         }
         let is_untried = |addr: &SocketAddr| {
             !handover.unreachable.contains(addr) && handover.attempts.values().all(|it| it.peer != *addr)
         };
-        let mut peers: Vec<SocketAddr> =
-            staying.filter(|it| it.status == Status::Alive).map(Member::addr).filter(is_untried).collect();
+        let mut peers: Vec<SocketAddr> = staying.map(Member::addr).filter(is_untried).collect();
         if cx.now >= handover.deadline || peers.is_empty() && handover.attempts.is_empty() {
             handover.outcome = Some(LeaveOutcome::Unconfirmed);
             return;
         }
         cx.timers.set(Key::Handover, cx.now + cx.config.gossip.interval);
-        for _ in 0..PEERS.saturating_sub(handover.attempts.len()).min(peers.len()) {
+        let has_responded = |id: &&StreamId| self.sync.sessions.get(*id).is_some_and(|it| it.peer.is_some());
+        let responding = handover.attempts.keys().filter(has_responded).count();
+        for _ in 0..PEERS.saturating_sub(responding).min(peers.len()) {
             let peer = peers.swap_remove(cx.rng.index(peers.len()));
             self.dial_handover(cx, swim, Attempt { peer, is_repeat: false });
         }
@@ -153,4 +152,19 @@ impl Registry {
             self.dial_handover(cx, swim, Attempt { is_repeat: true, ..attempt });
         }
     }
+}
+
+/// Whether the failed members may be the rest of the cluster, running behind a partition. If more members have left since
+/// the last failure than have failed, this node was on the larger side, and the cluster is being shut down.
+fn may_be_cut_off(cx: &Context, swim: &Swim) -> bool {
+    let peers =
+        swim.members.view().iter().filter(|it| it.identity.keeps_registry() && *it.name() != *swim.me);
+    let age =
+        |member: &Member| swim.members.departed(member.name()).map(|it| it.age(cx.now)).unwrap_or_default();
+    let failed = peers.clone().filter(|it| it.status == Status::Failed);
+    let Some(last_failure) = failed.clone().map(age).min() else { return false };
+    let left =
+        peers.filter(|it| matches!(it.status, Status::Leaving | Status::Left) && age(it) <= last_failure);
+    // This node is leaving too, and a tie is no majority.
+    left.count() < failed.count()
 }
