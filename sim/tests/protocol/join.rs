@@ -213,3 +213,17 @@ fn the_other_profiles_work_as_well() {
         cluster.eventually(secs(300), |c| c.all_hold(4, Some(Status::Failed)));
     }
 }
+
+#[test]
+fn a_member_that_sets_a_tag_right_after_joining_is_reported_as_a_join_with_the_tag() {
+    let rule = tidings_core::config::Coalesce { period: secs(3), quiescent: secs(1) };
+    let mut cluster = Cluster::lan(2).alone().configure(|_, it| it.members.coalesce = Some(rule)).start();
+    cluster.run(secs(5)).join(1, &[0]);
+    cluster.run(ms(100)).set_tags(1, &[("role", "web")]);
+    cluster.run(secs(5));
+    let last = cluster.host(0).events().iter().rev().find_map(|(_, event)| match event {
+        tidings_core::Event::Members(it) => Some((it.kind, it.members[0].tags())),
+        _ => None,
+    });
+    assert_eq!(last, Some((MemberEventKind::Join, cluster.member(1, 1).unwrap().tags())));
+}

@@ -14,7 +14,7 @@ use crate::config::Coalesce;
 use crate::event::{MemberEvent, MemberEventKind, UserEvent};
 use crate::lamport::LamportTime;
 use crate::serf::events::reorder::cost;
-use crate::swim::table::member::Member;
+use crate::swim::table::member::{Identity, Member};
 use crate::time::Time;
 
 /// Bytes of user events held back at most; more close the window early.
@@ -55,7 +55,8 @@ impl Window {
 
 /// Batches membership events, such as joins and failures, keeping only the latest event for each member. That event is
 /// dropped if it has the same kind as the last one delivered for the member. The exception is
-/// [`MemberEventKind::Update`], which may repeat.
+/// [`MemberEventKind::Update`], which may repeat. A join that is followed by an update stays a join, with the new tags. A
+/// member that fails and returns within one batch is reported as updated if its tags or address have changed.
 ///
 /// A batch yields at most one event per [`MemberEventKind`], in the order of that enum's variants. Each event lists its
 /// members sorted by name. Unlike in Serf, later batches do not deliver the same update again.
@@ -63,8 +64,8 @@ impl Window {
 pub struct MemberCoalescer {
     window: Window,
     pending: BTreeMap<Arc<str>, (MemberEventKind, Member)>,
-    /// The last delivered kind of each member that has not been reaped.
-    delivered: BTreeMap<Arc<str>, MemberEventKind>,
+    /// The last delivered kind and identity of each member that has not been reaped.
+    delivered: BTreeMap<Arc<str>, (MemberEventKind, Arc<Identity>)>,
     members_max: usize,
 }
 
@@ -85,7 +86,12 @@ impl MemberCoalescer {
     pub fn handle(&mut self, now: Time, event: MemberEvent) {
         self.window.touch(now);
         for member in event.members {
-            self.pending.insert(member.identity().name.clone(), (event.kind, member));
+            let name = member.identity().name.clone();
+            let kind = match (self.pending.get(&name), event.kind) {
+                (Some((MemberEventKind::Join, _)), MemberEventKind::Update) => MemberEventKind::Join,
+                (_, kind) => kind,
+            };
+            self.pending.insert(name, (kind, member));
         }
         if self.pending.len() >= self.members_max {
             self.window.hurry(now);
@@ -110,26 +116,35 @@ impl MemberCoalescer {
         self.window.open = None;
         let mut by_kind: BTreeMap<MemberEventKind, SmallVec<[Member; 1]>> = BTreeMap::new();
         for (name, (kind, member)) in core::mem::take(&mut self.pending) {
-            if self.is_change(name, kind) {
+            if let Some(kind) = self.kind_to_deliver(name, kind, &member.identity) {
                 by_kind.entry(kind).or_default().push(member);
             }
         }
         by_kind.into_iter().map(|(kind, members)| MemberEvent { kind, members }).collect()
     }
 
-    /// Whether a kind differs from the last delivered one, or is an update. Records it as delivered; a reap removes the
-    /// record.
-    fn is_change(&mut self, name: Arc<str>, kind: MemberEventKind) -> bool {
+    /// The kind under which to report a member, or `None` if nothing has changed. Records it as delivered; a reap removes
+    /// the record.
+    fn kind_to_deliver(
+        &mut self,
+        name: Arc<str>,
+        kind: MemberEventKind,
+        identity: &Arc<Identity>,
+    ) -> Option<MemberEventKind> {
         let last = self.delivered.get(&name);
-        if last == Some(&kind) && kind != MemberEventKind::Update {
-            return false;
-        }
+        let kind = match last.filter(|(last, _)| *last == kind) {
+            None | Some((MemberEventKind::Update, _)) => kind,
+            Some((MemberEventKind::Join, old)) if old.meta != identity.meta || old.addr != identity.addr => {
+                MemberEventKind::Update
+            }
+            Some(_) => return None,
+        };
         if kind == MemberEventKind::Reap {
             self.delivered.remove(&name);
         } else if last.is_some() || self.delivered.len() < self.members_max {
-            self.delivered.insert(name, kind);
+            self.delivered.insert(name, (kind, identity.clone()));
         }
-        true
+        Some(kind)
     }
 }
 
@@ -321,6 +336,23 @@ mod tests {
     }
 
     #[test]
+    fn a_member_that_returns_with_other_tags_within_a_batch_is_updated() {
+        use MemberEventKind::{Failed, Join, Update};
+        let old = member("a");
+        let identity = Identity::new("a".into(), old.addr(), Bytes::from_static(b"web"), Versions::ours(5));
+        let new = Member { identity: Arc::new(identity), ..old };
+        for kinds in [&[Failed, Join][..], &[Failed, Join, Update], &[Update, Failed, Join]] {
+            let mut coalescer = MemberCoalescer::new(RULE, 100);
+            coalescer.handle(at(0), member_event(Join, "a"));
+            assert_eq!(coalescer.flush().len(), 1);
+            for kind in kinds {
+                coalescer.handle(at(0), MemberEvent { kind: *kind, members: smallvec![new.clone()] });
+            }
+            assert_eq!(delivered(coalescer.flush()), [(Update, Vec::from(["a".to_string()]))]);
+        }
+    }
+
+    #[test]
     fn a_reaped_member_takes_no_memory() {
         let mut coalescer = MemberCoalescer::new(RULE, 100);
         coalescer.handle(at(0), member_event(MemberEventKind::Join, "a"));
@@ -402,12 +434,16 @@ mod tests {
                 seen.extend(names.into_iter().map(|name| (name, kind)));
             }
         };
+        let mut batch = std::collections::BTreeMap::new();
         for (name, kind, flush) in steps {
             let (name, kind) =
                 ((name % 5).to_string(), [Join, Leave, Failed, Update, Reap][usize::from(kind % 5)]);
             coalescer.handle(at(0), member_event(kind, &name));
+            let kind = if kind == Update && batch.get(&name) == Some(&Join) { Join } else { kind };
+            batch.insert(name.clone(), kind);
             newest.insert(name, kind);
             if flush {
+                batch.clear();
                 note(coalescer.flush());
             }
         }
