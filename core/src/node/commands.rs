@@ -32,7 +32,9 @@ impl Node {
                 return or_reply(cx, token, |cx| swim.join(cx, JoinRequest::rejoin(token), &addresses));
             }
             Command::Seek(seeds) => {
-                cx.timers.cancel(&Key::FirstMember);
+                if !swim.has_seeds(&seeds.addresses) {
+                    cx.timers.cancel(&Key::FirstMember);
+                }
                 swim.set_seeds(cx, seeds);
                 Ok(Reply::Done)
             }

@@ -89,11 +89,19 @@ impl Orphans {
     }
 
     /// Adds an orphan, unless the node was deregistered, or is already an orphan with a later claim.
-    pub(super) fn insert(&mut self, node: Text, orphan: Orphan) {
+    pub(super) fn insert(&mut self, node: Text, mut orphan: Orphan) {
         if self.is_canceled(&node, orphan.adopted)
             || self.nodes.get(&node).is_some_and(|known| known.claimed > orphan.claimed)
         {
             return;
+        }
+        if let Some(known) = self
+            .nodes
+            .get(&node)
+            .filter(|it| it.claimed == orphan.claimed && it.former_owner == orphan.former_owner)
+        {
+            // Hearing again that the owner is gone must not postpone the adoption or the timeout.
+            orphan.since = known.since;
         }
         self.remove(&node);
         for record in &orphan.records {

@@ -249,3 +249,16 @@ fn a_member_without_room_leaves_the_node_to_the_next() {
     assert_offered(&mut cluster, &["a", "b"]);
     assert_eq!(owner(&cluster, 0), 4);
 }
+
+#[test]
+fn a_former_owner_that_keeps_changing_its_tags_does_not_postpone_the_adoption() {
+    // Members without a disk wait several seconds for their turn.
+    let mut cluster = cluster(0, |_, config| config.registry.durable = false);
+    cluster.crash(OWNER).reconfigure(OWNER, |it| it.registry.enabled = false).restart(OWNER);
+    for load in 0..30 {
+        cluster.run(secs(1)).set_tags(OWNER, &[("load", &load.to_string())]);
+    }
+    let is_adopted = |owner: &str| owner.starts_with('n') && owner != "n1";
+    let registry = node(&cluster, 0).registry();
+    assert!(registry.records().iter().any(|it| &*it.key().node == "db" && is_adopted(&it.key().owner)));
+}

@@ -260,3 +260,10 @@ fn a_cluster_can_shut_down_after_a_failure_but_a_minority_reports_its_lost_write
         }
     }
 }
+
+#[test]
+fn setting_the_same_seeds_again_does_not_keep_a_first_member_from_being_synced() {
+    let mut cluster = start(0, None);
+    (0..7).for_each(|_| _ = cluster.run(secs(1)).command(NEWCOMER, seek(NEWCOMER)));
+    assert!(node(&cluster, NEWCOMER).is_synced());
+}

@@ -268,3 +268,27 @@ fn a_prune_by_serf_takes_effect_while_a_removal_waits() {
     cluster.inject(address(1), 0, &wire::leave_intent("n3", time, true));
     cluster.run(secs(60)).assert(|c| c.all_hold(3, None));
 }
+
+#[test]
+fn repeating_a_removal_does_not_postpone_its_report() {
+    for gap in [ms(500), secs(10)] {
+        let mut cluster = Cluster::lan(4).start();
+        cluster.crash(3).run(secs(10));
+        // This member stays alive, but its responses never arrive.
+        cut_datagrams(&mut cluster, 1, 0);
+        let (token, end) = (cluster.command(0, removal("n3", false)), cluster.now() + secs(50));
+        while cluster.now() < end {
+            cluster.run(gap).command(0, Command::ForceLeave { node: "n3".into(), prune: false });
+        }
+        assert!(matches!(cluster.reply(0, token), Some(Ok(Reply::Removed(_)))), "{gap:?}");
+    }
+}
+
+#[test]
+fn a_removal_fails_if_the_table_of_queries_stays_full() {
+    let mut cluster = Cluster::lan(3).configure(|_, config| config.queries.open_max = 1).start();
+    let query = tidings_core::QueryParams { name: "slow".into(), timeout: secs(3600), ..Default::default() };
+    cluster.crash(2).run(secs(10)).query(0, query);
+    let token = cluster.command(0, removal("n2", false));
+    assert_eq!(cluster.run(secs(45)).reply(0, token), Some(&Err(CommandError::TooManyQueries)));
+}

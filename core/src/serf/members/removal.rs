@@ -170,8 +170,11 @@ impl Serf {
         if is_full {
             return Err(CommandError::TooManyRemovals);
         }
-        let (pruned, mut waiting) =
-            removals.remove(node).map_or((false, Vec::new()), |before| (before.prune, before.waiting));
+        let before = removals.remove(node);
+        // Repeating the command must not postpone the next query, or the report that an earlier command waits for.
+        let planned = before.as_ref().and_then(|it| it.next).unwrap_or(Time::MAX);
+        let since = before.as_ref().filter(|it| !it.waiting.is_empty()).and_then(|it| it.since);
+        let (pruned, mut waiting) = before.map_or((false, Vec::new()), |it| (it.prune, it.waiting));
         waiting.extend(token);
         let is_sent = is_known || token.is_none();
         // Lets the intent spread before the first query.
@@ -181,8 +184,8 @@ impl Serf {
             waiting,
             is_sent,
             objected: *node == *swim.me,
-            next: Some(cx.now + cx.config.gossip.interval.saturating_mul(rounds)),
-            since: None,
+            next: Some(planned.min(cx.now + cx.config.gossip.interval.saturating_mul(rounds))),
+            since,
             gap: RETRY_INTERVALS.0,
             open: Vec::new(),
         };
@@ -270,7 +273,7 @@ impl Serf {
             return;
         }
         removal.next = None;
-        removal.since.get_or_insert(cx.now);
+        let since = *removal.since.get_or_insert(cx.now);
         let expected = queried(swim, name, &removal.open).count();
         let tally = RemovalTally { name: name.clone(), expected, answers: BTreeMap::new() };
         if expected == 0 {
@@ -287,12 +290,13 @@ impl Serf {
             return;
         };
         let Some(removal) = self.non_members().removals.get_mut(name) else { return };
-        if error == CommandError::TooManyQueries || !removal.open.is_empty() {
+        let limit = if removal.waiting.is_empty() { GIVE_UP_AFTER } else { REPORT_AFTER };
+        if error == CommandError::TooManyQueries && cx.now < since + limit || !removal.open.is_empty() {
             removal.open = Vec::new();
             removal.next = Some(cx.now + removal.gap);
             return;
         }
-        // The name is too long for a query, or the protocol has no queries.
+        // The name is too long for a query, the protocol has no queries, or the table of queries stays full.
         let removal = self.non_members().removals.remove(name);
         for token in removal.into_iter().flat_map(|removal| removal.waiting) {
             reply(cx, token, Err(error.clone()));

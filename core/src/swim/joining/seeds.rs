@@ -9,6 +9,7 @@
 //! it up.
 
 use alloc::collections::BTreeSet;
+use alloc::string::String;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -77,6 +78,11 @@ impl Swim {
         self.search =
             Some(SeedSearch { seeds, rounds: 0, failed: 0, waited: Duration::ZERO, running }.into());
         cx.timers.set_tick(Tick::Seeds, cx.now);
+    }
+
+    /// Whether these are the current seed addresses.
+    pub(crate) fn has_seeds(&self, addresses: &[String]) -> bool {
+        self.search.as_ref().is_some_and(|search| search.seeds.addresses == addresses)
     }
 
     /// A round begins, unless one is under way.
