@@ -7,6 +7,7 @@ use core::time::Duration;
 
 use super::check::{CheckSpec, Health, OUTPUT_MAX, Probe};
 use super::service::Text;
+use crate::input::CheckId;
 use crate::rng::Rng;
 use crate::time::{Time, nanos};
 
@@ -30,6 +31,8 @@ pub(crate) struct CheckState {
     pub(crate) silent: bool,
     pub(crate) critical_since: Option<Time>,
     phase: Phase,
+    /// Identifies the latest probe. Results of earlier ones are ignored.
+    pub(crate) run: Option<CheckId>,
     /// The regular time of the first probe, if an extra one runs before it.
     regular: Option<Time>,
     /// The latest results in a row that agree; `None` before the first one.
@@ -97,6 +100,7 @@ impl CheckState {
             silent: false,
             critical_since,
             phase,
+            run: None,
             regular: None,
             streak: None,
             failures: 0,

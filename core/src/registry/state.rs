@@ -305,14 +305,14 @@ impl Registry {
 
     /// A check's time has come.
     pub(crate) fn on_check(&mut self, cx: &mut Context, number: u64) {
-        if let Some(spec) = self.own.on_check(cx, &mut self.table, number) {
-            cx.outputs.push_back(Output::RunCheck { id: CheckId(number), spec });
+        if let Some((id, spec)) = self.own.on_check(cx, &mut self.table, number) {
+            cx.outputs.push_back(Output::RunCheck { id, spec });
         }
     }
 
     /// The probe of a check has ended.
     pub(crate) fn on_result(&mut self, cx: &mut Context, id: CheckId, status: Health, output: &str) {
-        self.own.on_result(cx, &mut self.table, id.0, status, output);
+        self.own.on_result(cx, &mut self.table, id, status, output);
     }
 
     /// Records in the log that the results of probes are current.

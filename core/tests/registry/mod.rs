@@ -240,14 +240,13 @@ fn probes_are_requested_and_their_results_count() {
     let action = Arc::new(Action::Tcp { address: "h:1".into() });
     let probe = Probe::Run { interval: 10 * SECOND, timeout: SECOND, action };
     agent.register("1", vec![check("c1", probe)]);
-    let (id, spec) = agent.run_to_probe();
+    let (_, spec) = agent.run_to_probe();
     assert_eq!(&*spec.id, "c1");
     assert!(agent.now < Time::ZERO + 10 * SECOND);
     // No result arrives in time.
     agent.run(2 * SECOND);
     assert_eq!(agent.web()[0].1, Health::Critical);
-    let (id_again, _) = agent.run_to_probe();
-    assert_eq!(id_again, id);
+    let (id, _) = agent.run_to_probe();
     let result = Input::CheckResult { id, status: Health::Passing, output: "connected".into() };
     agent.node.handle_input(agent.now, result).unwrap();
     agent.drain();

@@ -15,6 +15,10 @@ fn probed(id: &str, interval: u32) -> CheckSpec {
 impl Agent {
     fn probe(&mut self, status: Health) {
         let (id, _) = self.run_to_probe();
+        self.finish(id, status);
+    }
+
+    fn finish(&mut self, id: CheckId, status: Health) {
         self.node.handle_input(self.now, Input::CheckResult { id, status, output: "probed".into() }).unwrap();
         self.drain();
     }
@@ -130,4 +134,16 @@ fn heartbeats_stop_without_a_passing_probe() {
     let written = agent.disk.len();
     agent.run(30 * SECOND);
     assert_eq!(agent.disk.len(), written);
+}
+
+#[test]
+fn a_late_result_does_not_replace_the_current_one() {
+    for (late, current) in [(Passing, Critical), (Critical, Passing)] {
+        let mut agent = Agent::with_passing(probed("c", 10));
+        let (timed_out, running) = (agent.run_to_probe().0, agent.run_to_probe().0);
+        agent.finish(timed_out, late);
+        assert_eq!(agent.web()[0].1, Critical);
+        agent.finish(running, current);
+        assert_eq!(agent.web()[0].1, current);
+    }
 }

@@ -13,6 +13,7 @@ use super::LocalRecords;
 use super::checks::Tracked;
 use super::register::check_of;
 use crate::context::Context;
+use crate::input::CheckId;
 use crate::registry::check::{Check, CheckSpec, Health, Probe};
 use crate::registry::check_state::{CheckState, Due};
 use crate::registry::command::RegistryError;
@@ -161,7 +162,7 @@ impl LocalRecords {
         cx: &mut Context,
         table: &mut Table,
         number: u64,
-    ) -> Option<Arc<CheckSpec>> {
+    ) -> Option<(CheckId, Arc<CheckSpec>)> {
         let id = self.due(number)?;
         if bug!(cx, OversleepsChecks) {
             return None;
@@ -171,19 +172,19 @@ impl LocalRecords {
         let due = state.on_due(cx.now);
         let spec = state.spec.clone();
         self.on_changed(cx, table, &id, before, due == Due::Changed);
-        (due == Due::Probe).then_some(spec)
+        if due == Due::Probe { Some((self.checks.start_run(&id)?, spec)) } else { None }
     }
 
-    /// A probe has ended. Its check may have been removed meanwhile.
+    /// A probe has ended. Its check may have been removed or probed again meanwhile.
     pub(crate) fn on_result(
         &mut self,
         cx: &mut Context,
         table: &mut Table,
-        number: u64,
+        run: CheckId,
         status: Health,
         output: &str,
     ) {
-        let Some(id) = self.checks.id_of(number) else { return };
+        let Some(id) = self.checks.id_of_run(run) else { return };
         let Some(Tracked { state, .. }) = self.checks.get_mut(&id) else { return };
         let before = state.status;
         let changed = state.on_result(cx.now, status, output);

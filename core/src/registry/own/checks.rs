@@ -4,6 +4,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use core::time::Duration;
 
+use crate::input::CheckId;
 use crate::registry::check::{CheckSpec, Health};
 use crate::registry::check_state::CheckState;
 use crate::registry::service::Text;
@@ -20,7 +21,7 @@ pub struct OwnCheck<'a> {
     pub output: &'a Text,
 }
 
-/// A check and the number that its deadlines and probes have.
+/// A check and the number that its deadlines have.
 #[derive(Clone, Debug)]
 pub(super) struct Tracked {
     pub(super) number: u64,
@@ -66,14 +67,17 @@ impl Tracked {
     }
 }
 
-/// All checks. The three maps hold the same ones.
+/// All checks. The first three maps hold the same ones.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Checks {
     by_id: BTreeMap<Text, Tracked>,
     by_number: BTreeMap<u64, Text>,
     /// The IDs of the checks of each instance; under the empty ID, those of the node.
     by_instance: BTreeMap<Text, BTreeSet<Text>>,
+    /// The checks that have been probed, by their latest probe.
+    by_run: BTreeMap<CheckId, Text>,
     next_number: u64,
+    next_run: u64,
 }
 
 impl Checks {
@@ -83,6 +87,7 @@ impl Checks {
         self.next_number += 1;
         let CheckSpec { id, service_id, .. } = &*state.spec;
         self.by_number.insert(number, id.clone());
+        self.by_run.extend(state.run.map(|run| (run, id.clone())));
         self.by_instance.entry(service_id.clone()).or_default().insert(id.clone());
         let before =
             self.by_id.insert(id.clone(), Tracked { number, state, backoff: OutputBackoff::default() });
@@ -92,6 +97,9 @@ impl Checks {
     pub(super) fn remove(&mut self, id: &str) -> Option<Tracked> {
         let removed = self.by_id.remove(id)?;
         self.by_number.remove(&removed.number);
+        if let Some(run) = removed.state.run {
+            self.by_run.remove(&run);
+        }
         let instance = &removed.state.spec.service_id;
         if let Some(checks) = self.by_instance.get_mut(instance) {
             checks.remove(id);
@@ -124,6 +132,22 @@ impl Checks {
     /// The ID of the check with this number; `None` once it is removed or replaced.
     pub(super) fn id_of(&self, number: u64) -> Option<Text> {
         self.by_number.get(&number).cloned()
+    }
+
+    /// Assigns an ID to a new probe of a check, and invalidates the ID of the previous probe.
+    pub(super) fn start_run(&mut self, id: &Text) -> Option<CheckId> {
+        let run = CheckId(self.next_run);
+        self.next_run += 1;
+        if let Some(previous) = self.by_id.get_mut(id)?.state.run.replace(run) {
+            self.by_run.remove(&previous);
+        }
+        self.by_run.insert(run, id.clone());
+        Some(run)
+    }
+
+    /// The ID of the check whose latest probe is `run`.
+    pub(super) fn id_of_run(&self, run: CheckId) -> Option<Text> {
+        self.by_run.get(&run).cloned()
     }
 
     /// The IDs of the checks of an instance.
