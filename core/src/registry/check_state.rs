@@ -41,8 +41,12 @@ pub(crate) struct CheckState {
     failures: u32,
     /// The end of the [`STARTUP_TIME`] of a check that probes, until a probe has made it pass.
     pub(crate) starting_until: Option<Time>,
-    /// The status comes from a result of this same probe, in this run of the agent.
-    pub(crate) is_probed: bool,
+    /// The running probe started before the latest registration. It may have reached the service's previous process, so
+    /// it decides the status, but not whether the instance is removed.
+    is_run_inherited: bool,
+    /// Set from a change of the probe until the next result. A further change after this time makes the check critical,
+    /// or constant changes could cancel every probe of a hung service.
+    result_due: Option<Time>,
 }
 
 /// What a check waits for.
@@ -92,8 +96,7 @@ impl CheckState {
         // A registration shows that the program is alive, so the deregistration time-out restarts.
         let critical_since = (status == Health::Critical).then_some(now);
         let starting_until = matches!(spec.probe, Probe::Run { .. }).then(|| now + STARTUP_TIME);
-        let is_probed = kept.is_some_and(|old| old.is_probed && old.spec.probe == spec.probe);
-        CheckState {
+        let mut state = CheckState {
             spec,
             status,
             output,
@@ -105,7 +108,28 @@ impl CheckState {
             streak: None,
             failures: 0,
             starting_until,
-            is_probed,
+            is_run_inherited: false,
+            result_due: None,
+        };
+        if let Some(old) = kept {
+            state.continue_probing(old, now);
+        }
+        state
+    }
+
+    /// Takes over from a check of the same kind, so that repeated registration cannot postpone a failure.
+    fn continue_probing(&mut self, old: &CheckState, now: Time) {
+        let Probe::Run { interval, timeout, .. } = self.spec.probe else { return };
+        if old.spec.probe == self.spec.probe {
+            (self.phase, self.run, self.regular) = (old.phase, old.run, old.regular);
+            (self.streak, self.result_due) = (old.streak, old.result_due);
+            self.is_run_inherited = matches!(old.phase, Phase::Result { .. });
+            return;
+        }
+        let due = old.result_due.unwrap_or(now + interval + timeout + GRACE);
+        self.result_due = Some(due);
+        if due < now {
+            self.set(now, Health::Critical, "the check keeps changing before a probe can finish".into());
         }
     }
 
@@ -172,8 +196,9 @@ impl CheckState {
         let regular = self.regular.take().filter(|regular| *regular > now);
         self.phase = Phase::Probe { at: regular.unwrap_or(now + *interval) };
         let failing = status == Health::Critical;
-        self.failures = if failing { self.failures.saturating_add(1) } else { 0 };
-        self.is_probed = true;
+        let is_inherited = core::mem::take(&mut self.is_run_inherited);
+        self.failures = if failing && !is_inherited { self.failures.saturating_add(1) } else { 0 };
+        self.result_due = None;
         let needed =
             if failing { self.spec.failures_before_critical } else { self.spec.success_before_passing };
         let len = match self.streak {
@@ -183,7 +208,7 @@ impl CheckState {
             Some(_) => 1,
         };
         self.streak = Some(Streak { failing, len });
-        if !failing && len >= needed {
+        if !failing && !is_inherited && len >= needed {
             self.starting_until = None;
         }
         let warns = failing && self.spec.failures_before_warning().is_some_and(|threshold| len >= threshold);

@@ -147,3 +147,53 @@ fn a_late_result_does_not_replace_the_current_one() {
         assert_eq!(agent.web()[0].1, current);
     }
 }
+
+#[test]
+fn a_hung_service_fails_on_time_however_often_it_is_registered() {
+    let spec = CheckSpec { status: Some(Passing), failures_before_critical: 3, ..probed("c", 10) };
+    let mut agent = Agent::with_passing(spec.clone());
+    // Each failure takes the interval, the timeout and a second of grace.
+    for _ in 0..3 * 12 {
+        assert_eq!(agent.web()[0].1, Passing);
+        agent.register("1", vec![spec.clone()]);
+        agent.run(SECOND);
+    }
+    assert_eq!((agent.web()[0].1, agent.probes.len()), (Critical, 3));
+}
+
+#[test]
+fn a_running_probe_counts_unless_the_probe_has_changed() {
+    for (interval, expected) in [(10, Critical), (11, Passing)] {
+        let mut agent = Agent::with_passing(probed("c", 10));
+        let (id, _) = agent.run_to_probe();
+        agent.register("1", vec![CheckSpec { notes: "new".into(), ..probed("c", interval) }]);
+        agent.finish(id, Critical);
+        assert_eq!(agent.web()[0].1, expected);
+    }
+}
+
+#[test]
+fn a_probe_that_keeps_changing_passes_only_while_it_gets_results() {
+    let mut agent = Agent::with_passing(probed("c", 10));
+    for interval in [9, 10].repeat(20) {
+        agent.register("1", vec![probed("c", interval)]);
+        assert_eq!(agent.web()[0].1, Passing);
+        agent.probe(Passing);
+    }
+    for interval in [9, 10].repeat(7) {
+        agent.register("1", vec![probed("c", interval)]);
+        agent.run(SECOND);
+    }
+    assert_eq!(agent.web()[0].1, Critical);
+}
+
+#[test]
+fn a_probe_from_before_a_registration_does_not_end_the_time_to_start() {
+    let spec = CheckSpec { deregister_after: SECOND, ..probed("c", 1) };
+    let mut agent = Agent::with_passing(spec.clone());
+    let (id, _) = agent.run_to_probe();
+    agent.register("1", vec![spec]);
+    agent.finish(id, Passing);
+    agent.run(59 * SECOND);
+    assert_eq!(agent.web().len(), 1);
+}

@@ -3,7 +3,7 @@
 //!
 //! A new, changed or restored probe check runs within 1 s, plus 10 ms for each other check on the agent. The second
 //! probe runs at a random time within the interval, to spread the load. Each later probe starts one interval after the
-//! previous probe ended.
+//! previous probe ended. Registering the same probe again does not affect this schedule.
 
 use alloc::string::ToString;
 use alloc::sync::Arc;
@@ -38,7 +38,7 @@ impl LocalRecords {
     ) {
         let id = spec.id.clone();
         let mut state = CheckState::new(Arc::new(spec), before, cx.now, &mut cx.rng);
-        if !state.is_probed {
+        if before.is_none_or(|old| old.spec.probe != state.spec.probe) {
             let others = u32::try_from(self.checks.len()).unwrap_or(u32::MAX);
             state.probe_within(FIRST_PROBE.saturating_add(FIRST_PROBE_APART.saturating_mul(others)), cx.now);
         }
