@@ -2,6 +2,7 @@
 
 mod disk;
 mod probes;
+mod tags;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -74,8 +74,7 @@ impl LocalRecords {
         Some(check_of(&state.spec, state.status, &state.output, &service))
     }
 
-    /// Writes the status and output that a check has now. Its instance's name and tags stay as they were
-    /// when the check was registered.
+    /// Writes the status and output that a check has now.
     pub(super) fn write_health(&mut self, cx: &Context, table: &mut Table, id: &Text) {
         let Some(Tracked { state, .. }) = self.checks.known(id) else { return };
         let key = self.key(Kind::Check, id);

@@ -9,7 +9,8 @@ use super::{LocalRecords, validate};
 use crate::context::Context;
 use crate::registry::check::{Check, CheckSpec, Health, Probe};
 use crate::registry::command::{RegistryCommand, RegistryError};
-use crate::registry::record::{Body, Key, Kind};
+use crate::registry::limits::fits;
+use crate::registry::record::{Body, Key, Kind, Record};
 use crate::registry::service::{Service, Text};
 use crate::registry::table::Table;
 
@@ -43,12 +44,22 @@ impl LocalRecords {
         let bound: Vec<CheckSpec> =
             checks.into_iter().map(|spec| CheckSpec { service_id: id.clone(), ..spec }).collect();
         bound.iter().try_for_each(|spec| self.check_fits(spec, &"".into(), &service))?;
+        let named: BTreeSet<&Text> = bound.iter().map(|spec| &spec.id).collect();
+        let others: Vec<Text> =
+            self.checks.of_instance(id).filter(|check| !named.contains(*check)).cloned().collect();
+        let kept = others.iter().filter(|_| !replace_checks);
+        let kept = kept.filter_map(|id| table.get(&self.key(Kind::Check, id)));
+        let relabeled = relabeled_checks(kept, &service);
+        for (key, check) in &relabeled {
+            let without_output = Check { output: "".into(), ..check.clone() };
+            fits(key, &Body::Check(without_output.into()), validate::REGISTERED_MAX)?;
+        }
         self.configured.remove(&key);
         self.write(cx, table, key, body);
+        for (key, check) in relabeled {
+            self.write(cx, table, key, Body::Check(check.into()));
+        }
         if replace_checks {
-            let named: BTreeSet<&Text> = bound.iter().map(|spec| &spec.id).collect();
-            let others: Vec<Text> =
-                self.checks.of_instance(id).filter(|check| !named.contains(*check)).cloned().collect();
             others.iter().for_each(|other| self.deregister_check(cx, table, other));
         }
         bound.into_iter().for_each(|spec| self.put_check(cx, table, spec, "".into()));
@@ -185,6 +196,20 @@ impl LocalRecords {
         };
         self.register_check(cx, table, spec)
     }
+}
+
+/// New versions of the checks that show another name or other tags than `service` has. Fabio routes by those fields.
+pub(super) fn relabeled_checks<'t>(
+    checks: impl Iterator<Item = &'t Record>,
+    service: &Service,
+) -> Vec<(Key, Check)> {
+    let relabel = |record: &Record| {
+        let old =
+            record.check().filter(|it| it.service_name != service.name || it.service_tags != service.tags)?;
+        let (service_name, service_tags) = (service.name.clone(), service.tags.clone());
+        Some((record.key().clone(), Check { service_name, service_tags, ..old.clone() }))
+    };
+    checks.filter_map(relabel).collect()
 }
 
 /// The record's content for a check.
