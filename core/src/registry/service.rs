@@ -29,8 +29,8 @@ pub struct Service {
     pub tagged_addresses: Box<[(Text, Address)]>,
     /// The share of the load that the instance should get.
     pub weights: Weights,
-    /// Consul's `EnableTagOverride` flag, which Tidings stores only for compatibility. In Consul, the flag stops an
-    /// agent from reverting tag changes made through the catalog API. Tidings keeps those changes either way.
+    /// Consul's `EnableTagOverride` flag. If it is set, a [catalog write](super::command::RegistryCommand::Write) changes
+    /// only the instance's tags. As in Consul, the flag has no effect on an external node.
     pub enable_tag_override: bool,
 }
 

@@ -36,3 +36,20 @@ fn tags_that_do_not_fit_into_a_check_are_rejected() {
     assert!(matches!(result, Err(CommandError::Registry(RegistryError::TooLarge { .. }))));
     assert_eq!(agent.writes(), writes);
 }
+
+fn catalog_write(node: &str, service: Service, checks: Vec<(Arc<str>, Check)>) -> RegistryCommand {
+    let info = Some(NodeInfo { address: "192.0.2.1".into(), ..NodeInfo::default() });
+    RegistryCommand::Write(Write { node: node.into(), info, service: Some(("1".into(), service)), checks })
+}
+
+#[test]
+fn with_tag_override_a_catalog_write_changes_only_the_tags() {
+    for (node, enable_tag_override, port) in [("a", true, 80), ("a", false, 0), ("external", true, 0)] {
+        let mut agent = Agent::start();
+        for service in [Service { port: 80, enable_tag_override, ..tagged("standby") }, tagged("primary")] {
+            agent.execute(catalog_write(node, service, vec![])).unwrap();
+        }
+        let found = agent.catalog.service("web").next().unwrap().service;
+        assert_eq!((&*found.tags[0], found.port), ("primary", port));
+    }
+}

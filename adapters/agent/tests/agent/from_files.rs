@@ -330,3 +330,43 @@ fn what_exceeds_a_limit_is_refused_before_any_change() {
         assert_eq!(ports(addr), json!({"b": port, "c": port, "d": port}));
     }
 }
+
+#[test]
+fn overridden_tags_last_until_the_file_changes_its_tags_or_is_deleted() {
+    let dir = tempfile::tempdir().unwrap();
+    let start = || {
+        let agent = start_alpha(dir.path(), &[FLAGS[0], FLAGS[1], "-data-dir=data"]);
+        (agent.shown("HTTP addr"), agent)
+    };
+    let define = |tag: &str, port: u16| {
+        let service = json!({"name": "db", "tags": [tag], "port": port, "enable_tag_override": true});
+        write(dir.path(), "a.json", &json!({ "service": service }));
+    };
+    let promote = |addr| {
+        let body =
+            r#"{"Node": "alpha", "SkipNodeUpdate": true, "Service": {"Service": "db", "Tags": ["primary"]}}"#;
+        put(addr, "/v1/catalog/register", body);
+    };
+    define("standby", 1);
+    let (addr, agent) = start();
+    promote(addr);
+    assert_eq!(ports(addr), json!({"db": 1}));
+    agent.signal("KILL");
+    agent.end();
+
+    let (addr, agent) = start();
+    for (tag, port, expected) in [("standby", 1, "primary"), ("standby", 2, "primary"), ("spare", 2, "spare")]
+    {
+        define(tag, port);
+        put(addr, "/v1/agent/reload", "");
+        let found = request(addr, "GET", "/v1/agent/service/db", "").json();
+        assert_eq!((&found["Tags"], &found["Port"]), (&json!([expected]), &json!(port)));
+    }
+    promote(addr);
+    agent.signal("KILL");
+    agent.end();
+
+    fs::remove_file(dir.path().join("conf/a.json")).unwrap();
+    let (addr, _agent) = start();
+    assert_eq!(ports(addr), json!({}));
+}

@@ -27,10 +27,19 @@ impl LocalRecords {
         table: &mut Table,
         write: Write,
     ) -> Result<(), RegistryError> {
-        let Write { service, checks, .. } = write;
+        let Write { mut service, checks, .. } = write;
+        let mut configured = None;
+        if let Some((id, new)) = &mut service
+            && let Some(old) = self.service(table, id).filter(|old| old.enable_tag_override)
+        {
+            *new = Service { tags: new.tags.clone(), ..old.clone() };
+            // New tags do not take an instance away from its configuration file.
+            configured = self.configured.get(&self.key(Kind::Service, id)).cloned();
+        }
         self.may_write(cx, table, service.as_ref(), &checks)?;
         if let Some((id, service)) = service {
             self.register(cx, table, &id, service, Vec::new(), false)?;
+            self.configured.extend(configured);
         }
         for (id, check) in checks {
             let key = self.key(Kind::Check, &id);

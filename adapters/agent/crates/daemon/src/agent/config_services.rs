@@ -131,7 +131,7 @@ impl ConfigServices {
         self.execute_all(obsolete(known, desired, &registered)).await?;
         // Deregistering an instance removes its checks, which may still be defined.
         let registered = self.registered().await;
-        self.execute_all(missing(desired, &registered)).await
+        self.execute_all(missing(known, desired, &registered)).await
     }
 
     async fn registered(&self) -> Registered {
@@ -198,7 +198,7 @@ fn obsolete(
         for (id, service) in &known.services {
             if !desired.services.contains_key(id)
                 && is_ours(Kind::Service, id)
-                && registered.services.get(id) == Some(service)
+                && registered.services.get(id).is_some_and(|it| matches_definition(it, service))
             {
                 commands.insert(format!("service \"{id}\""), RegistryCommand::Deregister(id.clone()));
             }
@@ -245,10 +245,21 @@ pub(crate) fn problems(
 }
 
 /// The instances and checks that are not registered as they are defined.
-fn missing(defined: &Defined, registered: &Registered) -> Vec<(String, RegistryCommand)> {
+fn missing(known: &[&Defined], defined: &Defined, registered: &Registered) -> Vec<(String, RegistryCommand)> {
+    let known_tags: BTreeSet<_> =
+        known.iter().flat_map(|it| &it.services).map(|(id, service)| (id, &service.tags)).collect();
     let mut commands: Vec<_> = defined.commands().collect();
     commands.retain_mut(|(_, command)| match command {
         RegistryCommand::Register { id, service, checks, .. } => {
+            // Tags that did not come from a file stay until the file's tags change.
+            if let Some(current) = registered.services.get(id)
+                && current.enable_tag_override
+                && service.enable_tag_override
+                && known_tags.contains(&(&*id, &service.tags))
+                && !known_tags.contains(&(&*id, &current.tags))
+            {
+                service.tags.clone_from(&current.tags);
+            }
             checks.retain(|check| !is_registered(check, registered));
             registered.services.get(id) != Some(service) || !checks.is_empty()
         }
@@ -256,6 +267,13 @@ fn missing(defined: &Defined, registered: &Registered) -> Vec<(String, RegistryC
         _ => true,
     });
     commands
+}
+
+/// Whether an instance is as a file has defined it, except for tags that the file allows clients to override.
+fn matches_definition(service: &Service, defined: &Service) -> bool {
+    service == defined
+        || defined.enable_tag_override
+            && *service == Service { tags: service.tags.clone(), ..defined.clone() }
 }
 
 fn is_registered(check: &CheckSpec, registered: &Registered) -> bool {
