@@ -123,8 +123,8 @@ impl Defined {
         self.unsupported.iter().find(|(_, it)| it.is_rejected()).map(|(place, it)| format!("{place}: {it}"))
     }
 
-    /// The commands that register all of it, each with its subject for errors: instances with their checks, then the other
-    /// checks.
+    /// The commands that register all of it, each with its subject for errors. The node's checks come first, because
+    /// they apply to every instance. Instances with their checks follow, and then the other checks.
     #[doc(hidden)]
     pub fn commands(&self) -> impl Iterator<Item = (String, RegistryCommand)> {
         let (bound, others): (Vec<_>, Vec<_>) =
@@ -141,7 +141,9 @@ impl Defined {
         });
         let check =
             |it: &CheckSpec| (format!("check \"{}\"", it.id), RegistryCommand::RegisterCheck(it.clone()));
-        services.chain(others.into_iter().map(check))
+        let (of_node, others): (Vec<&CheckSpec>, Vec<_>) =
+            others.into_iter().partition(|it| it.service_id.is_empty());
+        of_node.into_iter().map(check).chain(services).chain(others.into_iter().map(check))
     }
 
     /// Whether there is nothing to register.

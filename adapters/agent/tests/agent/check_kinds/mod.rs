@@ -2,6 +2,7 @@
 
 mod catalog;
 mod fields;
+mod order;
 mod probes;
 mod targets;
 

@@ -52,6 +52,29 @@ struct Registered {
     by_client: BTreeSet<(Kind, Text)>,
 }
 
+/// The order of registrations.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Stage {
+    /// These include the node's checks, which also apply to new instances.
+    Checks,
+    Instances,
+    /// Registrations that take a check from another instance, which must get its new checks first.
+    Moves,
+}
+
+impl Stage {
+    fn of(command: &RegistryCommand, registered: &Registered) -> Stage {
+        let moves = |new: &CheckSpec| {
+            registered.checks.get(&new.id).is_some_and(|old| old.service_id != new.service_id)
+        };
+        match command {
+            RegistryCommand::RegisterCheck(check) if !moves(check) => Stage::Checks,
+            RegistryCommand::Register { checks, .. } if !checks.iter().any(moves) => Stage::Instances,
+            _ => Stage::Moves,
+        }
+    }
+}
+
 impl ConfigServices {
     /// Reads the previous run's manifest, if there is one.
     pub(super) fn new(catalog: LiveCatalog, data_dir: Option<&Path>) -> Self {
@@ -126,12 +149,40 @@ impl ConfigServices {
     }
 
     /// Brings the registry to the `desired` state. Registrations that match `known` came from files.
+    ///
+    /// An instance would look healthy without its checks, so old checks stay until their instance is gone or the new
+    /// checks are registered.
     async fn change(&self, known: &[&Defined], desired: &Defined) -> Result<(), Refused> {
-        let registered = self.registered().await;
-        self.execute_all(obsolete(known, desired, &registered)).await?;
+        let mut instances = obsolete(known, desired, &self.registered().await);
+        instances.retain(|(_, command)| matches!(command, RegistryCommand::Deregister(_)));
+        self.execute_all(instances).await?;
         // Deregistering an instance removes its checks, which may still be defined.
         let registered = self.registered().await;
-        self.execute_all(missing(known, desired, &registered)).await
+        let old_checks = obsolete(known, desired, &registered);
+        match self.register_missing(known, desired, &registered).await {
+            Ok(()) => self.execute_all(old_checks).await,
+            Err(refused) if lacks_room(&refused) && !old_checks.is_empty() => {
+                self.execute_all(old_checks).await?;
+                self.register_missing(known, desired, &self.registered().await).await
+            }
+            Err(refused) => Err(refused),
+        }
+    }
+
+    async fn register_missing(
+        &self,
+        known: &[&Defined],
+        desired: &Defined,
+        registered: &Registered,
+    ) -> Result<(), Refused> {
+        let mut stages = BTreeMap::<_, Vec<_>>::new();
+        for (what, command) in missing(known, desired, registered) {
+            stages.entry(Stage::of(&command, registered)).or_default().push((what, command));
+        }
+        for commands in stages.into_values() {
+            self.execute_all(commands).await?;
+        }
+        Ok(())
     }
 
     async fn registered(&self) -> Registered {
@@ -184,6 +235,11 @@ impl ConfigServices {
         self.catalog.catch_up().await;
         first_error.map_or(Ok(()), Err)
     }
+}
+
+/// Whether removing other records could help. Definitions are validated first, so only a limit or the disk can reject one.
+const fn lacks_room(refused: &Refused) -> bool {
+    matches!(&refused.error, Error::Command(CommandError::Registry(error)) if !matches!(error, RegistryError::NotKept(_)))
 }
 
 /// Deregistrations for definitions that were removed from the files, unless a client has registered them too.

@@ -17,7 +17,7 @@ use tidings_agent_config::{
     AgentConfig, ConfigError, Defined, DnsConfig, HttpConfig, RegistryConfig, ReloadableConfig, StoreConfig,
 };
 use tidings_agent_dns as dns;
-use tidings_agent_member::checks::ProbeQueue;
+use tidings_agent_member::checks::{ProbeQueue, remove_forbidden};
 use tidings_agent_member::control::Control;
 use tidings_agent_member::federation::{self, Gateway};
 use tidings_agent_member::lookup::Lookups;
@@ -203,6 +203,7 @@ impl BoundParts {
         checks.serve(config, &catalog, control).await;
         // Before any server answers, or clients would treat these services as removed.
         parts.define(&config.live.defined, log).await?;
+        remove_forbidden(control, config).await;
         operator.handlers.follow_services(catalog.clone(), registry.datacenter.clone());
         if let Some(rest) = self.rest {
             let server = rest.serve(registry, &catalog, control, rpc_addr).await;

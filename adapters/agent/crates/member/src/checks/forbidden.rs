@@ -9,9 +9,8 @@ use tidings_core::registry::command::RegistryCommand;
 use super::is_script;
 use crate::control::Control;
 
-/// Deregisters restored script checks, unless clients may still register scripts or a configuration file defines the same
-/// ID. Returns the checks that must not run, since the node may already have queued their probes.
-pub(super) async fn remove(control: &Control, config: &AgentConfig) -> Vec<Arc<CheckSpec>> {
+/// The restored script checks that must not run. The node may already have queued their probes.
+pub(super) async fn find(control: &Control, config: &AgentConfig) -> Vec<Arc<CheckSpec>> {
     if config.registry.allowed.scripts {
         return Vec::new();
     }
@@ -22,8 +21,14 @@ pub(super) async fn remove(control: &Control, config: &AgentConfig) -> Vec<Arc<C
         let same = defined.get(&spec.id).is_some_and(|defined| defined.probe == spec.probe);
         !same && is_script(spec)
     });
-    // A check from a file replaces the restored one, and inherits its status.
-    for id in forbidden.iter().map(|spec| &spec.id).filter(|id| !defined.contains_key(*id)) {
+    forbidden
+}
+
+/// Deregisters the script checks that must not run. Call this after applying the configuration files, which may replace
+/// such a check or remove its instance. Otherwise, the instance would look healthy in between.
+pub async fn remove_forbidden(control: &Control, config: &AgentConfig) {
+    for spec in find(control, config).await {
+        let id = &spec.id;
         control.log().warn(
             "agent",
             format_args!("removing script check '{id}' because 'enable_script_checks' is now disabled"),
@@ -35,5 +40,4 @@ pub(super) async fn remove(control: &Control, config: &AgentConfig) -> Vec<Arc<C
             );
         }
     }
-    forbidden
 }

@@ -28,6 +28,7 @@ use tidings_tokio::{CheckRequest, Options};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 
+pub use self::forbidden::remove_forbidden;
 use self::outcome::Outcome;
 use crate::control::Control;
 
@@ -49,7 +50,7 @@ impl ProbeQueue {
 
     /// Runs the probes in the background until the node stops.
     pub async fn serve(self, config: &AgentConfig, catalog: &LiveCatalog, control: &Control) {
-        let forbidden = forbidden::remove(control, config).await;
+        let forbidden = forbidden::find(control, config).await;
         task::spawn(run_all(self.0, catalog.clone(), forbidden));
     }
 }

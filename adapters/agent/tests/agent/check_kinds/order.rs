@@ -1,0 +1,64 @@
+//! A change that takes several steps never leaves an instance without its checks.
+
+use std::net::SocketAddr;
+use std::{fs, thread};
+
+use serde_json::{Value, json};
+
+use crate::support::start_alpha;
+use crate::support::web::request;
+
+fn put(addr: SocketAddr, path: &str, body: &Value) {
+    let response = request(addr, "PUT", path, &body.to_string());
+    assert_eq!(response.status, 200, "{}", response.text());
+}
+
+fn assert_never_passing(addr: SocketAddr, change: impl FnOnce() + Send) {
+    thread::scope(|scope| {
+        let changing = scope.spawn(change);
+        while !changing.is_finished() {
+            assert_eq!(request(addr, "GET", "/v1/health/service/web?passing", "").json()[0], Value::Null);
+        }
+    });
+}
+
+/// A configuration with instances of `web`. Each has a critical check, unless `check` is empty.
+fn instances(count: usize, check: &str) -> Value {
+    let instance = |n| {
+        let checks =
+            Vec::from_iter((!check.is_empty()).then(|| json!({"id": format!("{check}{n}"), "ttl": "1h"})));
+        json!({"name": "web", "id": format!("web{n}"), "checks": checks})
+    };
+    json!({ "services": Vec::from_iter((0..count).map(instance)) })
+}
+
+fn reload_each(first: &Value, others: &[Value], watch: bool) {
+    let dir = tempfile::tempdir().unwrap();
+    let write = |config: &Value| fs::write(dir.path().join("a.json"), config.to_string()).unwrap();
+    write(first);
+    let agent = start_alpha(dir.path(), &["-http-addr=127.0.0.1:0", "-config-file=a.json", "-data-dir=data"]);
+    let addr = agent.shown("HTTP addr");
+    for config in others {
+        write(config);
+        let reload = || put(addr, "/v1/agent/reload", &Value::Null);
+        if watch { assert_never_passing(addr, reload) } else { reload() }
+    }
+}
+
+#[test]
+fn a_reload_never_offers_a_critical_instance() {
+    // This is more than the agent registers at once.
+    let count = 300;
+    let on_critical_node =
+        |name| super::merged(instances(count, ""), &json!({"check": {"name": name, "ttl": "1h"}}));
+    let steps =
+        [instances(count, "new"), json!({}), on_critical_node("disk"), on_critical_node("load"), json!({})];
+    reload_each(&instances(count, "old"), &steps, true);
+}
+
+#[test]
+fn a_reload_can_rename_a_check_at_the_limit() {
+    let config =
+        |check| super::merged(instances(1, check), &json!({"timings": {"registry": {"own_records_max": 3}}}));
+    reload_each(&config("old"), &[config("new")], false);
+}
