@@ -62,3 +62,23 @@ fn a_reload_can_rename_a_check_at_the_limit() {
         |check| super::merged(instances(1, check), &json!({"timings": {"registry": {"own_records_max": 3}}}));
     reload_each(&config("old"), &[config("new")], false);
 }
+
+#[test]
+fn a_transaction_never_offers_a_critical_instance() {
+    let dir = tempfile::tempdir().unwrap();
+    let agent = start_alpha(dir.path(), &["-http-addr=127.0.0.1:0", "-data-dir=data"]);
+    let addr = agent.shown("HTTP addr");
+    let ids = || (0..30).map(|n| format!("web{n}"));
+    let services = |verb| {
+        ids().map(move |id| json!({"Service": {"Verb": verb, "Node": "alpha", "Service": {"ID": id, "Service": "web"}}}))
+    };
+    let checks = |verb| {
+        ids().map(move |id| json!({"Check": {"Verb": verb, "Check": {"Node": "alpha", "CheckID": id, "ServiceID": id}}}))
+    };
+    let create = Value::from_iter(services("set").chain(checks("set")));
+    let delete = Value::from_iter(checks("delete").chain(services("delete")));
+    for (operations, count) in [(create, 30), (delete, 0)] {
+        assert_never_passing(addr, || put(addr, super::TXN, &operations));
+        assert_eq!(request(addr, "GET", "/v1/agent/checks", "").json().as_object().unwrap().len(), count);
+    }
+}

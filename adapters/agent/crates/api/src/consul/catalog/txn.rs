@@ -1,7 +1,7 @@
 //! Operations of `/v1/txn` on nodes, services and checks. Each record is written by its owner, not by the store. So all
 //! operations are validated first, then applied in order; if an owner refuses one, earlier ones are not rolled back.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 
 use serde_json::{Map, Value, json};
 use tidings_agent_access::{Caller, Level, Resource};
@@ -13,7 +13,7 @@ use tidings_agent_store::transaction::{Kind, Step, Transaction};
 use tidings_agent_web::request::Request;
 use tidings_agent_web::response::{Body, Response};
 use tidings_core::registry::catalog::{Catalog, Node};
-use tidings_core::registry::command::{RegistryCommand, RegistryError};
+use tidings_core::registry::command::{Erase, Erased, RegistryCommand, RegistryError};
 
 use super::registration::{read_erase, read_write};
 use crate::consul::agent::services::{refusal, run_command};
@@ -147,8 +147,11 @@ async fn carry_out(
     steps: Vec<(usize, Step)>,
 ) -> Result<Vec<Value>, Response> {
     let mut results = Vec::new();
+    let mut commands = batches(&steps).map(command).collect::<Result<VecDeque<_>, _>>()?;
     for now in batches(&steps) {
-        if let Some(command) = command(now)? {
+        let next = commands.pop_front().flatten();
+        let next = next.and_then(|it| keep_checked(it, commands.iter().flatten(), &api.catalog.snapshot()));
+        if let Some(command) = next {
             let answer = run_command(api, caller, command).await;
             if !matches!(answer.body, Body::Empty) {
                 return Err(answer);
@@ -169,6 +172,38 @@ async fn carry_out(
         }));
     }
     Ok(results)
+}
+
+/// Adjusts a command so that an instance does not look healthy until the `later` commands have run. An instance is written
+/// together with its checks. Returns `None` for the removal of a check that will be removed with its instance or node.
+fn keep_checked<'a>(
+    mut command: RegistryCommand,
+    later: impl Iterator<Item = &'a RegistryCommand>,
+    catalog: &Catalog,
+) -> Option<RegistryCommand> {
+    for later in later {
+        match (&mut command, later) {
+            (RegistryCommand::Write(write), RegistryCommand::Write(later)) if write.node == later.node => {
+                let Some((id, _)) = &write.service else { break };
+                let its =
+                    later.checks.iter().filter(|(_, it)| it.service_id.is_empty() || it.service_id == *id);
+                write.checks.extend(its.cloned());
+            }
+            (
+                RegistryCommand::Erase(Erase { node, what: Erased::Check(id) }),
+                RegistryCommand::Erase(later),
+            ) if *node == later.node => {
+                let check = catalog.node(node).and_then(|node| catalog.check(node, id));
+                if later.what == Erased::Node
+                    || check.is_some_and(|it| later.what == Erased::Service(it.service_id.clone()))
+                {
+                    return None;
+                }
+            }
+            _ => {}
+        }
+    }
+    Some(command)
 }
 
 /// The operations in groups, each of which is one command.
