@@ -262,6 +262,8 @@ impl Lookup<'_> {
         let usable =
             self.healthy(service).filter(tagged).map(|(instance, health)| Usable::of(instance, health));
         let mut found: Vec<_> = usable.collect();
+        let own = QueryTarget::Service { name: service.to_owned(), tag: tag.map(str::to_owned) };
+        found.iter_mut().for_each(|it| it.drop_circular_address(|name| query_target(self.zone, name) == own));
         fastrand::shuffle(&mut found);
         found
     }

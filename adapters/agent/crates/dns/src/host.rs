@@ -7,6 +7,7 @@ use tidings_core::registry::catalog::{Instance, Node};
 use tidings_core::registry::check::Health;
 use tidings_core::registry::service::Service;
 
+use super::name::Name;
 use super::reach::Target;
 
 /// The meta data entry that every agent has.
@@ -98,6 +99,15 @@ impl<'a> Usable<'a> {
             address: &service.address,
             port: service.port,
             weight,
+        }
+    }
+
+    /// Falls back to the host's address, as Consul does, if the instance's address is the name that is being resolved.
+    pub(super) fn drop_circular_address(&mut self, is_being_resolved: impl FnOnce(&Name) -> bool) {
+        if !self.address.is_empty()
+            && matches!(self.target(), Target::Named(name) if is_being_resolved(&name))
+        {
+            self.address = "";
         }
     }
 

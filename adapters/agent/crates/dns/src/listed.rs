@@ -18,8 +18,9 @@ use super::answer::Lookup;
 use super::host::{Host, Registration, Usable};
 use super::maps::Map;
 use super::name::Name;
-use super::question::{ListedTarget, QueryTarget, rfc2782_query};
+use super::question::{ListedTarget, QueryTarget, listed_target, rfc2782_query};
 use super::record::{Rcode, Reply};
+use super::zone::Zone;
 
 /// Resolvers give up after 5 s. The response is still fetched, and is cached for their next query.
 pub(super) const TIMEOUT: Duration = Duration::from_millis(4500);
@@ -124,16 +125,23 @@ fn tags(entry: &HealthEntry) -> impl Iterator<Item = String> {
     entry.tags().iter().map(|tag| tag.to_lowercase())
 }
 
-fn usable(entry: &HealthEntry) -> Usable<'_> {
+/// `target` is what the entry was listed for.
+fn usable<'a>(entry: &'a HealthEntry, zone: &Zone, target: &QueryTarget) -> Usable<'a> {
     let (service, weights) = (&entry.service, entry.service.weights.unwrap_or_default());
     let weight = if entry.health() == Health::Passing { weights.passing } else { weights.warning };
-    Usable {
+    let mut usable = Usable {
         host: Host::Listed(&entry.node),
         service: Registration::Listed(service),
         address: &service.address,
         port: service.port,
         weight,
-    }
+    };
+    usable.drop_circular_address(|name| {
+        listed_target(zone, name).is_some_and(|(datacenter, named)| {
+            named == *target && datacenter.is_none_or(|it| it == entry.node.datacenter)
+        })
+    });
+    usable
 }
 
 impl Lookup<'_> {
@@ -162,6 +170,7 @@ impl Lookup<'_> {
         target: &QueryTarget,
         listing: &'a Listing,
     ) -> Option<(Vec<Usable<'a>>, u32)> {
+        let usable = |entry| usable(entry, self.zone, target);
         let (found, ttl) = match (target, listing) {
             (QueryTarget::Service { name, tag }, Listing::Instances(all)) => {
                 let healthy = all.iter().filter(|instance| instance.health() <= self.worst_health());

@@ -190,7 +190,7 @@ async fn names_that_lead_back_to_themselves_come_to_an_end() {
         let body = format!(r#"{{"Name":"{name}","Port":1,"Address":"{address}"}}"#);
         put(&agent, "/v1/agent/service/register", &body).await;
     }
-    for name in ["self.service.consul", "ping.service.consul"] {
+    for name in ["ping.service.consul", "pong.service.consul"] {
         let answer = Question::of(&[name]).send(dns(&agent)).await;
         assert_eq!((answer.rcode(), answer.answers().len()), ("NOERROR", 0), "{name}");
     }

@@ -16,6 +16,8 @@ async fn a_tagged_address_answers_for_its_ip_version() {
         ("replaced", "10.0.0.4", tagged("lan_ipv4", "10.0.0.5")),
         ("own", "10.0.0.6", Value::Null),
         ("inherits", "", Value::Null),
+        ("edge", "Edge.service.dc1.consul.", Value::Null),
+        ("queried", "circle.query.consul", Value::Null),
         ("mixed", "", tagged("lan_ipv6", "fd00::7")),
         ("invalid", "10.0.0.8", tagged("lan_ipv6", "10.0.0.9")),
     ] {
@@ -26,8 +28,10 @@ async fn a_tagged_address_answers_for_its_ip_version() {
         put(&agent, "/v1/catalog/register", &body.to_string()).await;
     }
     put(&agent, "/v1/agent/service/register", r#"{"Name": "alias", "Address": "dual.service.consul"}"#).await;
-    let query = r#"{"Name": "q", "Service": {"Service": "mixed"}}"#;
-    crate::support::web::send(agent.http().unwrap().addr(), "POST", "/v1/query", &[], query).await;
+    for (name, service) in [("q", "mixed"), ("circle", "queried")] {
+        let query = json!({"Name": name, "Service": {"Service": service}}).to_string();
+        crate::support::web::send(agent.http().unwrap().addr(), "POST", "/v1/query", &[], &query).await;
+    }
 
     let data = |records: Vec<String>| {
         records.iter().filter_map(|it| it.rsplit(' ').next()).collect::<Vec<_>>().join(" ")
@@ -39,6 +43,8 @@ async fn a_tagged_address_answers_for_its_ip_version() {
         ("replaced.service", "10.0.0.5", ""),
         ("own.service", "10.0.0.6", ""),
         ("inherits.service", "10.0.0.1", "fd00::1"),
+        ("edge.service", "10.0.0.1", "fd00::1"),
+        ("circle.query", "10.0.0.1", "fd00::1"),
         ("mixed.service", "10.0.0.1", "fd00::7"),
         ("invalid.service", "10.0.0.8", ""),
         ("alias.service", "10.0.0.2", "fd00::2"),
