@@ -62,6 +62,7 @@ async fn run_all(
     forbidden: Vec<Arc<CheckSpec>>,
 ) {
     let (probes, scripts) = (Arc::new(Semaphore::new(RUNNING_MAX)), Arc::new(Semaphore::new(SCRIPTS_MAX)));
+    let execs = Arc::new(docker::Execs::default());
     let mut running = JoinSet::new();
     // A dropped reply counts as a failure, which the check that replaces a forbidden one would inherit.
     let mut withheld = std::collections::BTreeMap::new();
@@ -73,9 +74,9 @@ async fn run_all(
                 }
                 Some(CheckRequest { spec, reply, .. }) => {
                     let permits = if is_script(&spec) { scripts.clone() } else { probes.clone() };
-                    let catalog = catalog.clone();
+                    let (catalog, execs) = (catalog.clone(), execs.clone());
                     running.spawn(task::boxed(async move {
-                        let Outcome { status, output } = run(&spec, &permits, &catalog).await;
+                        let Outcome { status, output } = run(&spec, &permits, &catalog, &execs).await;
                         reply.done(status, output);
                     }));
                 }
@@ -91,7 +92,7 @@ fn is_script(spec: &CheckSpec) -> bool {
     matches!(&spec.probe, Probe::Run { action, .. } if matches!(base_action(action), Action::Script { .. } | Action::Docker { .. }))
 }
 
-async fn run(spec: &CheckSpec, permits: &Semaphore, catalog: &LiveCatalog) -> Outcome {
+async fn run(spec: &CheckSpec, permits: &Semaphore, catalog: &LiveCatalog, execs: &docker::Execs) -> Outcome {
     let Probe::Run { timeout, action, .. } = &spec.probe else {
         return Outcome::critical("the check does not specify anything for the agent to run");
     };
@@ -100,7 +101,7 @@ async fn run(spec: &CheckSpec, permits: &Semaphore, catalog: &LiveCatalog) -> Ou
             "too many checks are running concurrently (the limit is {RUNNING_MAX})"
         ));
     };
-    probe(spec, action, *timeout, catalog).await
+    probe(spec, action, *timeout, catalog, execs).await
 }
 
 /// How to verify the server's certificate. Without a name it must match the address.
@@ -117,7 +118,13 @@ fn endpoint(address: &str) -> String {
     MaskedUrl::new(&with_default_host(address)).to_string()
 }
 
-async fn probe(spec: &CheckSpec, action: &Action, timeout: Duration, catalog: &LiveCatalog) -> Outcome {
+async fn probe(
+    spec: &CheckSpec,
+    action: &Action,
+    timeout: Duration,
+    catalog: &LiveCatalog,
+    execs: &docker::Execs,
+) -> Outcome {
     // The node applies the warning threshold.
     let action = if let Action::WarnFirst { action, .. } = action { &**action } else { action };
     let (action, name, redirects) = match action {
@@ -148,7 +155,7 @@ async fn probe(spec: &CheckSpec, action: &Action, timeout: Duration, catalog: &L
         }
         Action::Script { args } => script::probe(args, timeout, spec.output_max).await,
         Action::Docker { container, args } => {
-            Box::pin(docker::probe(container, args, timeout, spec.output_max)).await
+            Box::pin(docker::probe(execs, spec, container, args, timeout)).await
         }
         Action::Alias { node, service } => {
             let own = catalog.node().config().name.clone();
