@@ -118,6 +118,7 @@ impl Arguments {
         let local_text = self.image.local_config.as_deref().filter(|text| !is_written(text));
         let (mut parsed, mut local_config) = (BTreeMap::<PathBuf, Source>::new(), Source::default());
         let (mut was_read, mut positions) = (BTreeSet::new(), BTreeMap::new());
+        let mut has_repeats = false;
         for (position, entry) in files.entries.into_iter().enumerate() {
             let file = match entry {
                 Entry::File(file) => file,
@@ -132,6 +133,7 @@ impl Arguments {
             };
             let (path, id) = (&file.path, identity(&file.path));
             let is_repeated = parsed.contains_key(&id);
+            has_repeats |= is_repeated;
             let is_replaced = file.is_replaced && local_text.is_some();
             let mut source = match (parsed.get(&id), &texts[&id]) {
                 (Some(source), _) => source.clone(),
@@ -172,7 +174,7 @@ impl Arguments {
         }
         // The last definition of an ID wins, so a file counts where it is named last.
         let definitions = &mut input.located.definitions;
-        let originals = first_of_redefined_checks(definitions);
+        let originals = if has_repeats { first_of_redefined_checks(definitions) } else { Vec::new() };
         definitions.sort_by_cached_key(|it| positions.get(&identity(&it.file)).copied());
         // However, a check gets its initial status from its first definition.
         if !originals.is_empty() && first_of_redefined_checks(definitions) != originals {
