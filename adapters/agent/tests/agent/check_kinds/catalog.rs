@@ -185,3 +185,12 @@ async fn an_undocumented_field_of_a_catalog_check_is_ignored_with_a_warning() {
     assert_eq!(response.status, 200, "{}", response.text());
     assert!(response.headers["x-tidings-warning"].contains("is ignored"), "{response:?}");
 }
+
+#[test]
+fn an_alias_follows_a_node_in_any_letter_case() {
+    let agent = Agent::dev();
+    let check = json!({"Name": "disk", "Status": "warning", "Output": "nearly full"});
+    agent.accepts(REGISTER, &json!({"Node": "Db", "Address": "192.0.2.1", "Check": check}));
+    agent.accepts(super::CHECK, &json!({"Name": "alias", "AliasNode": "dB"}));
+    agent.wait_for_check("alias", "warning", "nearly full");
+}

@@ -1,5 +1,6 @@
 //! Alias checks, which mirror the health of a node or an instance.
 
+use tidings_agent_catalog::node_named;
 use tidings_core::registry::catalog::Catalog;
 use tidings_core::registry::check::{Check, Health};
 
@@ -11,7 +12,7 @@ use super::outcome::Outcome;
 pub(super) fn probe(catalog: &Catalog, own: &str, id: &str, node: &str, service: &str) -> Outcome {
     let name = if node.is_empty() { own } else { node };
     let missing = || Outcome::critical(format!("Service {service} could not be found on node {node}"));
-    let Some(target) = catalog.node(name) else {
+    let Some(target) = node_named(catalog, name) else {
         return if service.is_empty() {
             Outcome::critical(format!("Node {name} could not be found"))
         } else {
@@ -25,7 +26,7 @@ pub(super) fn probe(catalog: &Catalog, own: &str, id: &str, node: &str, service:
         let failing = "Aliased check \"Serf Health Status\" failing: Agent not live or unreachable";
         return Outcome::critical(failing);
     }
-    let itself = |check: &str| name == own && check == id;
+    let itself = |check: &str| **target.name() == *own && check == id;
     let of_node =
         target.checks_of("").filter(|shown| shown.record().check().is_some_and(|it| &*it.kind != "alias"));
     let mut worst: Option<(Health, &Check)> = None;

@@ -161,7 +161,7 @@ async fn probe(
             let own = catalog.node().config().name.clone();
             // A restored check is probed right away, when the agent may not know the other node yet.
             if !node.is_empty()
-                && *node != own
+                && node.to_lowercase() != own.to_lowercase()
                 && tokio::time::timeout(timeout, catalog.ready()).await.is_err()
             {
                 return Outcome::critical(NotJoined.to_string());
