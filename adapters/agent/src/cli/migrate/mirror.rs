@@ -184,8 +184,12 @@ impl Mirror {
                 plan.changes.extend(retirement(id, *target, present, source));
             }
         }
-        // Health is the most urgent.
-        plan.changes.sort_by_key(|change| !matches!(change.action, Action::SetHealth(_)));
+        // Health is the most urgent. A node's maintenance must start before a copy on that node can pass.
+        plan.changes.sort_by_key(|change| match change.action {
+            Action::Maintain(Some(_)) => 0,
+            Action::SetHealth(_) => 1,
+            _ => 2,
+        });
         plan
     }
 

@@ -170,11 +170,14 @@ fn requests(
             requests.push((label, service_request(instance, &checks, definitions)));
         }
     }
+    // The node's checks go first, because the instances would look healthy without them.
+    let instances = std::mem::take(&mut requests);
     for check in lone_checks {
         let request =
             definitions.registration(check).map(|body| Request { path: "agent/check/register", body });
         requests.push((format!("check {:?}{}", check.id, heartbeat_advice(&[check])), request));
     }
+    requests.extend(instances);
     requests
 }
 

@@ -52,6 +52,15 @@ fn a_copy_follows_its_original_in_either_direction() {
 }
 
 #[test]
+fn maintenance_of_the_node_starts_before_its_instances_are_copied() {
+    let pair = Pair::start();
+    register(&pair.consul, "primary", "passing");
+    pair.consul.put("agent/maintenance?enable=true", "");
+    let plan = pair.expect("mirror -dry-run", 0, &[]);
+    assert!(plan.find("start maintenance").unwrap() < plan.find("Would copy").unwrap(), "{plan}");
+}
+
+#[test]
 fn a_native_registration_wins() {
     let pair @ Pair { consul, tidings, .. } = &Pair::start();
     register(consul, "old", "critical");
@@ -228,7 +237,8 @@ fn registrations_are_imported_from_the_data_directory() {
     save_check(tidings, "own", ttl.clone());
     save_check(tidings, "disk", json!({ "OSService": "disk", "Interval": "1s" }));
     save_check(tidings, "_node_maintenance", Value::Null);
-    pair.expect("services consul -dry-run", 0, &["Would import \"db/1\" (it needs heartbeats"]);
+    let plan = pair.expect("services consul -dry-run", 0, &["Would import \"db/1\" (it needs heartbeats"]);
+    assert!(plan.find("disk").unwrap() < plan.find("db/1").unwrap(), "{plan}");
     assert_eq!(checks(tidings), ["tidings-mirror:db/1"]);
     pair.expect("services consul", 2, &["Imported \"db/1\"", "Not converted: check \"disk\"", "OSService"]);
     assert_eq!(tidings.get("agent/checks")["own"]["Status"], "warning");
