@@ -21,6 +21,8 @@ const FAILURES_BEFORE_REMOVAL: u32 = 3;
 /// Time for a service to start before failed probes can remove it. This is Consul's minimum, which many registrations
 /// rely on.
 const STARTUP_TIME: Duration = Duration::from_secs(60);
+/// Starts the output of an expired TTL check, as in Consul.
+const EXPIRED: &str = "TTL expired";
 
 #[derive(Clone, Debug)]
 pub(crate) struct CheckState {
@@ -172,7 +174,13 @@ impl CheckState {
         match (self.phase, &self.spec.probe) {
             (Phase::Report { until }, _) if until <= now => {
                 self.phase = Phase::Idle;
-                self.set(now, Health::Critical, "TTL expired".into());
+                let output = match &*self.output {
+                    "" => EXPIRED.into(),
+                    // A check expires again after a registration or a restart.
+                    last if last.starts_with(EXPIRED) => self.output.clone(),
+                    last => format!("{EXPIRED} (last output before timeout follows): {last}").into(),
+                };
+                self.set(now, Health::Critical, output);
                 Due::Changed
             }
             (Phase::Probe { at }, Probe::Run { timeout, .. }) if at <= now => {

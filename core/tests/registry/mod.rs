@@ -216,7 +216,11 @@ fn time_to_live_ends_to_the_nanosecond_and_restarts_with_each_report() {
     assert_eq!(agent.web()[0].1, Health::Passing);
     agent.run(Duration::from_nanos(1));
     assert_eq!(agent.web()[0].1, Health::Critical);
-    assert_eq!(&**agent.node.check("c1").unwrap().output, "TTL expired");
+    for _ in 0..2 {
+        assert_eq!(shown(&agent, Health::Critical), "TTL expired (last output before timeout follows): said");
+        agent.register("1", vec![check("c1", Probe::Ttl(10 * SECOND))]);
+        agent.run(20 * SECOND);
+    }
 }
 
 #[test]

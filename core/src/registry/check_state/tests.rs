@@ -45,7 +45,10 @@ fn without_a_report_in_time_it_is_critical() {
     assert_eq!(check.on_report(at(4), Health::Warning, "hm"), Some(true));
     assert_eq!(check.on_report(at(4), Health::Warning, "hm"), Some(false));
     assert_eq!((check.next(), check.on_due(at(9))), (Some(at(9)), Due::Changed));
-    assert_eq!((check.status, &*check.output), (Health::Critical, "TTL expired"));
+    assert_eq!(
+        (check.status, &*check.output),
+        (Health::Critical, "TTL expired (last output before timeout follows): hm")
+    );
     assert_eq!((check.next(), check.critical_since), (None, Some(at(9))));
     assert_eq!(check.on_report(at(20), Health::Passing, ""), Some(true));
     assert_eq!((check.next(), check.critical_since), (Some(at(25)), None));
