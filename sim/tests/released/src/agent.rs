@@ -1,4 +1,4 @@
-//! Every item, field, variant and method that a release of the `tidings` crate has documented, up to 0.4.0.
+//! Every item, field, variant and method that a release of the `tidings` crate has documented, up to 0.5.0.
 //!
 //! That crate re-exports them from the agent's internal crates, which `cargo semver-checks` cannot follow.
 
@@ -99,7 +99,7 @@ fn config() {
     fields! { MdnsSettings: discover interface disable_ipv4 disable_ipv6 }
     fields! {
         RegistryConfig: http rest dns data_dir datacenter domain allowed limits discard_output defines
-        node_meta store access wan more_dns_addrs store_quota serve_before_join watches
+        node_meta store access wan more_dns_addrs store_quota serve_before_join watches dev_share_store
     }
     methods! { RegistryConfig: is_on }
     fields! {
@@ -121,7 +121,7 @@ fn config() {
         definitions snapshot_path enable_syslog syslog_facility statsd_addr statsite_addr http_client_ca_file
         store etcd control mdns timings unread access wan log_json https_addr store_key store_bootstrap
         cluster_name file_warnings watches serve_before_join http_require_client_cert pid_file store_heartbeat
-        store_quota
+        store_quota log_file log_rotate_bytes log_rotate_duration log_rotate_max_files dev_share_store
     }
     methods! { Settings: merge }
     fields! { Soa: refresh retry expire min_ttl }
@@ -261,8 +261,12 @@ fn start() {
     let _ = |it| matches!(it, DataError::UnusableReplica { path, reason, .. });
     variants! { Interface: Rpc Http Rest Dns }
     fields! { Refused: what error }
-    variants! { ReloadError: Config Task Certificates Names Services Listen }
+    variants! {
+        ReloadError: Config Task Certificates Names Services Listen Unprotected FirstGossipKey
+        ChangedGossipKey
+    }
     let _ = |it| matches!(it, ReloadError::Listen { key, error, .. });
+    let _ = |it| matches!(it, ReloadError::Unprotected { keys, .. });
     variants! { ServicesError: NoRegistry Note Refused TooMany }
     let _ = |it| matches!(it, ServicesError::Refused { refused, undo, .. });
     let _ = |it| matches!(it, ServicesError::TooMany { count, max, .. });

@@ -13,6 +13,7 @@ mod names;
 mod programs;
 mod unchanged;
 mod v04f554d;
+mod v1d352a54;
 mod v442c6c57;
 mod v915e74c;
 mod v94df75ba;

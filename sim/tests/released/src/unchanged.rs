@@ -16,6 +16,7 @@ const EXAMPLES: &[(&str, &str, u32)] = &[
     ("442c6c57", "sim/examples/lease.rs", 0xe02c_32a8),
     ("94df75ba", "adapters/tokio/examples/shards.rs", 0x3e08_c444),
     ("94df75ba", "core/examples/minimal.rs", 0xab13_29b7),
+    ("1d352a54", "adapters/tokio/examples/tls.rs", 0x16b1_9b5e),
 ];
 
 /// CRC-32 of the code, without comment lines and the visibility of `main`.
