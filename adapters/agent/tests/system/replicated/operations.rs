@@ -1,5 +1,7 @@
 //! The `replicated::operations` tests that need other programs, root or long timers.
 
+use std::process::Command;
+
 use tidings_test_support::wait::until_async;
 
 use crate::support::cluster::agents::Agent;
@@ -22,15 +24,19 @@ async fn a_rolling_upgrade_and_a_rollback_lose_nothing() {
         agent.come_back();
         cluster.replicas.push((name.to_owned(), agent));
     }
-    cluster.status_is(0, "Data: not compared on a, b, c");
-    let (holder, mut written) = (cluster.hold("lock"), 0);
-    let statuses = [
+    // Replicas compare their data since 0.5.0.
+    let version = Command::new(&released).arg("version").output().unwrap().stdout;
+    let with_0_4_0 = [
         "not compared on a, b, c",
         "not compared on c",
         COMPARED,
         "not compared on a",
         "not compared on a, b, c",
     ];
+    let statuses =
+        if String::from_utf8_lossy(&version).contains("0.4.0") { with_0_4_0 } else { [COMPARED; 5] };
+    cluster.status_is(0, statuses[0]);
+    let (holder, mut written) = (cluster.hold("lock"), 0);
     let steps =
         [TIDINGS, &released, TIDINGS].into_iter().flat_map(|program| REPLICAS.map(|name| (program, name)));
     for (step, (program, name)) in steps.enumerate() {
