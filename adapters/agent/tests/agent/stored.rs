@@ -301,9 +301,12 @@ fn from_0_4_0(name: &str) -> Vec<u8> {
     fs::read(Path::new(STORED).join("0.4.0").join(name)).unwrap()
 }
 
-/// Restores a node from a log of 0.4.0, at this Unix time in milliseconds.
-fn restore_0_4_0(name: &str, log: &str, time: u64) -> Node {
-    let stored = Restored { registrations: from_0_4_0(log).into(), ..Restored::default() };
+/// Restores a node from a stored log, at this Unix time in milliseconds.
+fn restore_at(name: &str, log: &str, time: u64) -> Node {
+    let stored = Restored {
+        registrations: fs::read(Path::new(STORED).join(log)).unwrap().into(),
+        ..Restored::default()
+    };
     let mut config = Config::lan(name, "127.0.0.1:7946".parse().unwrap());
     (config.registry.enabled, config.registry.generation) = (true, time);
     Node::restore(config, [1; 32], Time::ZERO, &stored).unwrap()
@@ -313,14 +316,14 @@ fn restore_0_4_0(name: &str, log: &str, time: u64) -> Node {
 fn the_heartbeat_of_0_4_0_decides_whether_a_probe_result_is_trusted() {
     let killed_at: u64 = serde_json::from_slice(&from_0_4_0("answers/killed-at.json")).unwrap();
     for (downtime_secs, status) in [(2, Health::Passing), (12, Health::Critical)] {
-        let node = restore_0_4_0("other", "other/registrations.log", (killed_at + downtime_secs) * 1000);
+        let node = restore_at("other", "0.4.0/other/registrations.log", (killed_at + downtime_secs) * 1000);
         assert_eq!(node.check("probed").unwrap().status, status, "after {downtime_secs} s");
     }
 }
 
 #[test]
 fn a_log_of_0_4_0_tells_which_registrations_came_from_clients() {
-    let node = restore_0_4_0("other", "other/registrations.log", 0);
+    let node = restore_at("other", "0.4.0/other/registrations.log", 0);
     let by_client =
         ["from-file", "from-both", "web"].map(|id| node.is_registered_by_client(Kind::Service, id));
     assert_eq!(by_client, [false, true, true]);
@@ -330,10 +333,22 @@ fn a_log_of_0_4_0_tells_which_registrations_came_from_clients() {
 #[test]
 fn a_property_of_0_4_0_keeps_its_remaining_ttl() {
     // `properties.rs` set the properties 10 minutes before this time.
-    let mut node = restore_0_4_0("alpha", "properties.log", 1_800_000_600_000);
+    let mut node = restore_at("alpha", "0.4.0/properties.log", 1_800_000_600_000);
     let both = [("lease", "held"), ("zone", "eu")];
     for (secs, expected) in [(0, &both[..]), (2999, &both), (3001, &both[1..])] {
         node.handle_input(Time::ZERO + Duration::from_secs(secs), Input::Timeout).unwrap();
         assert_eq!(Vec::from_iter(node.list_properties("alpha", "")), expected, "after {secs} s");
     }
+}
+
+#[test]
+fn logs_of_0_5_0_keep_docker_checks_and_the_properties_of_a_server() {
+    let node = restore_at("other", "0.5.0/other/registrations.log", 0);
+    let Probe::Run { action, .. } = &node.check("docker").unwrap().spec.probe else { panic!("no probe") };
+    let args = ["test", "-e", "/ready"].map(str::to_owned).into();
+    assert_eq!(**action, Action::Docker { container: "web-1".into(), args });
+
+    let node = restore_at("translated", "0.5.0/translated/registrations.log", 0);
+    assert_eq!(node.property("translated", "tidings.server_port"), Some("18539"));
+    assert!(node.property("translated", "tidings.reloaded").unwrap().parse::<u64>().is_ok());
 }

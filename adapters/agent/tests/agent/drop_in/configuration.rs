@@ -167,8 +167,8 @@ fn a_directory_that_0_4_0_translated_stays_translated_and_keeps_its_keyring() {
         return;
     }
     let (site, a, b) = (Site::new(), own_ip(), own_ip());
-    copy_stored("translated", &site.0.path().join(a.to_string()));
-    copy_stored("other", &site.0.path().join("untranslated"));
+    copy_stored("0.4.0/translated", &site.0.path().join(a.to_string()));
+    copy_stored("0.4.0/other", &site.0.path().join("untranslated"));
     for (dir, is_translated) in [(a.to_string(), true), ("untranslated".to_owned(), false)] {
         let printed =
             site.run(&format!("consul validate -bind=127.0.0.1 -protocol=4 -data-dir={dir}")).unwrap();
@@ -177,7 +177,7 @@ fn a_directory_that_0_4_0_translated_stays_translated_and_keeps_its_keyring() {
 
     let agent = site.start(a, &format!("-node=translated -encrypt={KEY}"));
     agent.wait_for("Restored keyring with 2 keys", 1);
-    let node_id = fs::read_to_string(format!("{STORED}/translated/node-id")).unwrap();
+    let node_id = fs::read_to_string(format!("{STORED}/0.4.0/translated/node-id")).unwrap();
     assert_eq!(call(a, "GET", "agent/self").json()["Config"]["NodeID"], node_id);
     assert_eq!(call(a, "GET", "agent/services").json()["web"]["Port"], 80);
     // The stored primary key is used instead of the one in the flag.

@@ -14,6 +14,7 @@ mod saved_state;
 mod servers;
 mod site;
 mod sources;
+mod stored;
 mod supervisor;
 mod upgrade;
 mod watches;
@@ -21,12 +22,17 @@ mod watches;
 use std::fs;
 use std::path::Path;
 
-const STORED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored/0.4.0");
+const STORED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored");
 
-/// Copies a data directory that 0.4.0 wrote.
+/// Copies a data directory that a release wrote, such as `0.4.0/other`.
 fn copy_stored(name: &str, to: &Path) {
     fs::create_dir(to).unwrap();
     for file in fs::read_dir(Path::new(STORED).join(name)).unwrap().map(Result::unwrap) {
         fs::copy(file.path(), to.join(file.file_name())).unwrap();
     }
+}
+
+/// A response that was recorded with the data of a release.
+fn stored_answer(release: &str, name: &str) -> serde_json::Value {
+    serde_json::from_slice(&fs::read(format!("{STORED}/{release}/answers/{name}.json")).unwrap()).unwrap()
 }

@@ -10,7 +10,7 @@ use crate::support::{many_ips_or_skip, own_ip};
 /// A site whose directory `old` was written by 0.4.0.
 fn upgraded_site() -> Site {
     let site = Site::new();
-    copy_stored("translated", &site.0.path().join("old"));
+    copy_stored("0.4.0/translated", &site.0.path().join("old"));
     site
 }
 

@@ -38,6 +38,21 @@ async fn replicas_serve_the_store_and_restore_the_backup_of_0_4_0() {
     serve_the_store_and_restore_the_backup("0.4.0").await;
 }
 
+#[tokio::test]
+async fn replicas_serve_the_store_and_restore_the_backup_of_0_5_0() {
+    serve_the_store_and_restore_the_backup("0.5.0").await;
+}
+
+#[tokio::test]
+async fn replicas_remember_a_rename_and_the_autopilot_setting_of_0_5_0() {
+    // Without `b`, the new name of `c` could not be accepted again.
+    let mut cluster = Cluster::new(copy_of("0.5.0", &["a", "c"]), &[], "");
+    ["a", "c"].iter().for_each(|name| cluster.start(name, &["-store=3"]));
+    cluster.put("app/name", "changed").await;
+    let autopilot = cluster.call(&cluster.client, "GET", "/v1/operator/autopilot/configuration", "").await;
+    assert_eq!(autopilot.json()["CleanupDeadServers"], false);
+}
+
 async fn serve_the_store_and_restore_the_backup(release: &str) {
     let mut cluster = Cluster::new(copy_of(release, &["a", "b", "c", "other"]), &[], "");
     cluster.start("other", &[]);
@@ -64,6 +79,11 @@ async fn an_agent_remembers_the_store_queries_and_checks_of_0_3_0() {
 #[tokio::test]
 async fn an_agent_remembers_the_store_queries_and_checks_of_0_4_0() {
     remember_the_store_queries_and_checks("0.4.0").await;
+}
+
+#[tokio::test]
+async fn an_agent_remembers_the_store_queries_and_checks_of_0_5_0() {
+    remember_the_store_queries_and_checks("0.5.0").await;
 }
 
 async fn remember_the_store_queries_and_checks(release: &str) {

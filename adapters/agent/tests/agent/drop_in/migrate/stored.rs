@@ -1,60 +1,84 @@
-//! A migration that 0.4.0 started continues. The proxy replays what the real Consul responded at that time.
+//! A migration that a release started continues. The proxy replays what the real Consul responded at that time.
 
-use std::fs;
-
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{Pair, StoreHost};
-use crate::drop_in::{STORED, copy_stored};
+use crate::drop_in::{copy_stored, stored_answer};
 
-fn recorded(name: &str) -> Value {
-    serde_json::from_slice(&fs::read(format!("{STORED}/answers/{name}.json")).unwrap()).unwrap()
-}
-
-fn start() -> Pair {
+fn start(release: &str) -> Pair {
     let dir = tempfile::tempdir().unwrap();
-    copy_stored("migrated", &dir.path().join("data"));
+    copy_stored(&format!("{release}/migrated"), &dir.path().join("data"));
     Pair::with(StoreHost::start_in(dir, &[]))
 }
 
 #[test]
-fn an_import_record_of_0_4_0_tells_which_system_changed_a_key() {
-    let pair = start();
-    assert_eq!(pair.tidings.get("kv/?recurse"), recorded("migrated-keys"));
-    let mut keys = recorded("consul-keys");
-    pair.respond("kv/app/", [keys.clone()]);
-    pair.expect("keys app/ -dry-run", 0, &["0 written, 0 deleted, 2 unchanged"]);
+fn an_import_record_of_a_release_tells_which_system_changed_a_key() {
+    for release in ["0.4.0", "0.5.0"] {
+        let pair = start(release);
+        assert_eq!(pair.tidings.get("kv/?recurse"), stored_answer(release, "migrated-keys"));
+        let mut keys = stored_answer(release, "consul-keys");
+        pair.respond("kv/app/", [keys.clone()]);
+        pair.expect("keys app/ -dry-run", 0, &["0 written, 0 deleted, 2 unchanged"]);
 
-    // Without `TidingsIndex`, this would be a conflict.
-    (keys[0]["Value"], keys[0]["ModifyIndex"]) = (json!("bmV3"), json!(1000));
-    pair.respond("kv/app/", [keys]);
-    pair.expect("keys app/ -dry-run", 0, &["1 written, 0 deleted, 1 unchanged"]);
+        // Without `TidingsIndex`, this would be a conflict.
+        (keys[0]["Value"], keys[0]["ModifyIndex"]) = (json!("bmV3"), json!(1000));
+        pair.respond("kv/app/", [keys]);
+        pair.expect("keys app/ -dry-run", 0, &["1 written, 0 deleted, 1 unchanged"]);
 
-    // Without `ConsulIndex`, this key would seem to be new in Consul.
-    pair.tidings.send("DELETE", "kv/app/size", "");
-    pair.expect("keys app/ -dry-run", 1, &["have changed in Tidings", "app/size"]);
+        // Without `ConsulIndex`, this key would seem to be new in Consul.
+        pair.tidings.send("DELETE", "kv/app/size", "");
+        pair.expect("keys app/ -dry-run", 1, &["have changed in Tidings", "app/size"]);
+    }
 }
 
 #[test]
-fn the_mirror_recognizes_the_marks_of_0_4_0_at_both_agents() {
-    let pair = start();
-    let (mut services, mut checks) = (recorded("consul-services"), recorded("consul-checks"));
-    pair.respond("agent/services", [services.clone()]);
-    pair.respond("agent/checks", [checks.clone()]);
-    pair.tidings.put("agent/check/pass/tidings-mirror:db", "");
-    pair.expect("mirror -dry-run", 0, &["Changes due: 0"]);
+fn the_mirror_recognizes_the_marks_of_a_release_at_both_agents() {
+    for release in ["0.4.0", "0.5.0"] {
+        let pair = start(release);
+        let (mut services, mut checks) =
+            (stored_answer(release, "consul-services"), stored_answer(release, "consul-checks"));
+        pair.respond("agent/services", [services.clone()]);
+        pair.respond("agent/checks", [checks.clone()]);
+        pair.tidings.put("agent/check/pass/tidings-mirror:db", "");
+        pair.expect("mirror -dry-run", 0, &["Changes due: 0"]);
 
-    services.as_object_mut().unwrap().remove("db");
-    checks.as_object_mut().unwrap().remove("_node_maintenance");
-    pair.respond("agent/services", [services]);
-    pair.respond("agent/checks", [checks]);
-    pair.tidings.put("agent/service/maintenance/web?enable=false", "");
-    let due = [
-        "remove the copy of \"db\" from Tidings",
-        "end maintenance of the node in Tidings",
-        "end maintenance of \"web\" in Consul",
-    ];
-    pair.expect("mirror -dry-run", 0, &due);
-    pair.tidings.put("agent/service/deregister/web", "");
-    pair.expect("mirror -dry-run", 0, &["remove the copy of \"web\" from Consul"]);
+        services.as_object_mut().unwrap().remove("db");
+        checks.as_object_mut().unwrap().remove("_node_maintenance");
+        pair.respond("agent/services", [services]);
+        pair.respond("agent/checks", [checks]);
+        pair.tidings.put("agent/service/maintenance/web?enable=false", "");
+        let due = [
+            "remove the copy of \"db\" from Tidings",
+            "end maintenance of the node in Tidings",
+            "end maintenance of \"web\" in Consul",
+        ];
+        pair.expect("mirror -dry-run", 0, &due);
+        pair.tidings.put("agent/service/deregister/web", "");
+        pair.expect("mirror -dry-run", 0, &["remove the copy of \"web\" from Consul"]);
+    }
+}
+
+#[test]
+fn the_import_of_the_remaining_keys_by_0_5_0_is_remembered() {
+    let pair = start("0.5.0");
+    pair.respond("kv/", [stored_answer("0.5.0", "all-consul-keys")]);
+    pair.tidings.send("DELETE", "kv/rest", "");
+    pair.expect("keys -remaining / -dry-run", 1, &["have changed in Tidings", "rest"]);
+}
+
+#[test]
+fn a_result_of_verify_from_0_5_0_is_read() {
+    let pair = start("0.5.0");
+    // On the same host, this run would replace the result.
+    pair.respond("agent/self", [super::identity("dc1", "beta")]);
+    pair.expect("verify", 2, &["alpha: the Consul agent has restarted or reloaded since the last run"]);
+}
+
+#[test]
+fn a_copy_of_0_5_0_passes_its_status_to_the_checks_that_it_lists() {
+    let pair = start("0.5.0");
+    pair.tidings.put("agent/check/warn/tidings-mirror:db", "");
+    pair.tidings
+        .put("agent/service/register", json!({"Name": "db", "Check": {"CheckID": "alive", "TTL": "1h"}}));
+    assert_eq!(pair.tidings.get("agent/checks")["alive"]["Status"], "warning");
 }
