@@ -125,6 +125,10 @@ pub(crate) enum Key {
     Batch,
     /// Changes that should have arrived in a batch have not.
     ExpectedBatch,
+    /// A comparison over TCP is due, because gossip keeps failing.
+    Fallback,
+    /// Records that should have been fetched by now have not arrived.
+    OverdueRecords,
     /// No cluster has found this node, which is its own only seed.
     FirstMember,
     /// An outgoing request times out before its turn has come.
@@ -243,6 +247,13 @@ impl Timers {
 
     pub(crate) fn get(&self, key: &Key) -> Option<Time> {
         self.indexes.get(key).map(|index| self.heap[*index].at)
+    }
+
+    /// Sets a deadline, but never postpones it.
+    pub(crate) fn set_unless_earlier(&mut self, key: Key, at: Time) {
+        if self.get(&key).is_none_or(|planned| at < planned) {
+            self.set(key, at);
+        }
     }
 
     pub(crate) fn is_set(&self, key: &Key) -> bool {

@@ -41,8 +41,9 @@ pub struct Registry {
     /// Maximum number of records (nodes, service instances and checks) that this node stores for the whole cluster,
     /// default 1,048,576. Registrations made on this node are accepted even above the limit.
     pub records_max: usize,
-    /// Maximum total size of the registry records in this node's memory, in bytes, default 512 MiB. Registrations made
-    /// on this node are accepted even above the limit.
+    /// Maximum total size of the registry records in this node's memory, in bytes, default 512 MiB. At the limit, the
+    /// node drops check output, and then the instances of the largest owners. Registrations and properties of this node may
+    /// take a quarter of the limit, however full the registry is.
     pub records_bytes_max: usize,
     /// Maximum number of records, such as service instances and health checks, that can be registered on this node,
     /// default 65,536. Records replicated from other members do not count.

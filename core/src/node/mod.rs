@@ -399,6 +399,8 @@ impl Node {
             Key::StuckLeaving(name) => serf.on_stuck_leaving(cx, swim, &name),
             Key::RepeatLeave => serf.repeat_leave_intent(cx, swim),
             Key::Batch => registry.iter_mut().for_each(|it| it.send_batches(cx, swim)),
+            Key::Fallback => registry.iter_mut().for_each(|it| it.on_fallback_due(cx, swim)),
+            Key::OverdueRecords => registry.iter_mut().for_each(|it| it.on_records_overdue(cx, swim)),
             Key::ExpectedBatch => registry.iter_mut().for_each(|it| it.on_batch_overdue(cx, swim)),
             Key::Handover => registry.iter_mut().for_each(|it| it.on_handover_tick(cx, swim)),
             Key::FirstMember => registry.iter_mut().for_each(|it| it.on_first_member_due(swim)),

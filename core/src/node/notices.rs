@@ -94,6 +94,12 @@ impl Node {
                 }
                 on_join_ended(cx, swim, serf, deferred, ended);
             }
+            Notice::UdpFailed(peer) => {
+                registry.iter_mut().for_each(|it| it.on_udp_failed(cx, swim, peer.clone()))
+            }
+            Notice::RepairFailed(peer) => {
+                registry.iter_mut().for_each(|it| it.on_repair_failed(cx, swim, peer.clone()))
+            }
             Notice::SessionFailed { id, peer, reason } => {
                 registry.iter_mut().for_each(|it| it.on_stream_failed(cx, swim, id, peer, &reason));
             }

@@ -4,7 +4,7 @@ use crate::node::Node;
 use crate::registry::command::RegistryCommand;
 use crate::registry::record::Kind;
 use crate::registry::service::Text;
-use crate::registry::{OwnCheck, RegistryView};
+use crate::registry::{CatalogStatus, OwnCheck, RegistryView};
 
 impl Node {
     /// Returns an immutable snapshot of the service registry: the nodes, service instances and health checks that this
@@ -12,6 +12,13 @@ impl Node {
     #[must_use]
     pub fn registry(&self) -> RegistryView {
         self.registry.as_ref().map_or_else(RegistryView::default, |it| it.view())
+    }
+
+    /// Whether the catalog was full, incomplete or stale at the last input.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn catalog_status(&self) -> CatalogStatus {
+        self.registry.as_ref().map_or_else(CatalogStatus::default, |it| it.status(&self.cx, &self.swim))
     }
 
     /// Iterates over the health checks registered on this node, sorted by ID.

@@ -8,11 +8,15 @@
 //! - Every external node that has an owner, or is waiting for another agent to replace a departed owner. If two agents
 //!   register the same external node, all agents show the later registration.
 //!
+//! If an instance is unhealthy, but the check that says so has not arrived, the catalog lists a placeholder check with the
+//! ID `_pending_checks:<instance>`. An instance therefore never passes because of a missing check.
+//!
 //! The catalog's *index* is a version number that increases with each change. Every entry records the indexes of its
 //! creation and last change, so that clients can wait for changes (`adapters/agent/docs/http.md#blocking-queries`).
 
 mod addresses;
 mod index;
+mod placeholders;
 mod update;
 
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -94,9 +98,20 @@ struct Claim {
     info: Option<Record>,
     services: Set<Sorted<CatalogEntry>>,
     checks: Set<Sorted<CatalogEntry>>,
+    /// Whether `checks` has ever held a placeholder.
+    had_placeholders: bool,
 }
 
 static NO_ENTRIES: Set<Sorted<CatalogEntry>> = Set::new();
+
+fn checks_of<'a>(
+    all: &'a Set<Sorted<CatalogEntry>>,
+    service_id: &'a str,
+) -> impl Iterator<Item = &'a CatalogEntry> {
+    let checks =
+        all.iter_after(|it| !service_id.is_empty() && it.0.sort_key()[1] < service_id).map(|(it, ())| &it.0);
+    checks.take_while(move |shown| shown.sort_key()[1] == service_id)
+}
 
 impl Node {
     /// Returns the node's name.
@@ -148,9 +163,7 @@ impl Node {
     /// Returns the service instance with this ID, if the node has one.
     #[must_use]
     pub fn service(&self, id: &str) -> Option<&CatalogEntry> {
-        let (found, ()) =
-            self.claims.first()?.services.get_key_value::<Sorted<dyn HasSortKey>>(&Sorted(["", id, ""]))?;
-        Some(&found.0)
+        self.claims.first()?.service(id)
     }
 
     /// Iterates over the node-level checks, then the checks of the node's service instances. Omits the built-in
@@ -162,11 +175,7 @@ impl Node {
     /// Iterates over the checks of the given service instance. An empty `service_id` selects the node-level checks,
     /// except the built-in liveness check `serfHealth`.
     pub fn checks_of<'a>(&'a self, service_id: &'a str) -> impl Iterator<Item = &'a CatalogEntry> {
-        let all = self.claims.first().map_or(&NO_ENTRIES, |claim| &claim.checks);
-        let checks = all
-            .iter_after(|it| !service_id.is_empty() && it.0.sort_key()[1] < service_id)
-            .map(|(it, ())| &it.0);
-        checks.take_while(move |shown| shown.sort_key()[1] == service_id)
+        checks_of(self.claims.first().map_or(&NO_ENTRIES, |claim| &claim.checks), service_id)
     }
 
     /// Returns the worst status among the node-level checks, including the built-in liveness check, `serfHealth`.
@@ -180,7 +189,16 @@ impl Node {
 
 impl Claim {
     fn new(owner: Text) -> Self {
-        Claim { owner, info: None, services: Set::new(), checks: Set::new() }
+        Claim { owner, info: None, services: Set::new(), checks: Set::new(), had_placeholders: false }
+    }
+
+    fn service(&self, id: &str) -> Option<&CatalogEntry> {
+        let (found, ()) = self.services.get_key_value::<Sorted<dyn HasSortKey>>(&Sorted(["", id, ""]))?;
+        Some(&found.0)
+    }
+
+    fn checks_of<'a>(&'a self, service_id: &'a str) -> impl Iterator<Item = &'a CatalogEntry> {
+        checks_of(&self.checks, service_id)
     }
 
     fn is_empty(&self) -> bool {
@@ -301,8 +319,11 @@ impl Catalog {
     #[must_use]
     pub fn check(&self, node: &Node, id: &str) -> Option<&Check> {
         let key = LentKey { owner: &node.claims.first()?.owner, node: &node.name, kind: Kind::Check, id };
-        let record = self.records.get_by(key.hash(self.view.hash_seed()), |it| it.lent().cmp(&key))?;
-        record.check()
+        self.find(key)?.check()
+    }
+
+    fn find(&self, key: LentKey<'_>) -> Option<&Record> {
+        self.records.get_by(key.hash(self.view.hash_seed()), |it| it.lent().cmp(&key))
     }
 
     /// Returns the [catalog index](Self::index) (version number) at which a node was last added, removed or changed.

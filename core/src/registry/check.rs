@@ -85,6 +85,31 @@ pub struct Check {
     pub definition: Option<Box<Definition>>,
 }
 
+/// As much of a text as fits into `max` bytes, cut between characters.
+pub(super) fn cut(text: &str, max: usize) -> &str {
+    let mut end = max.min(text.len());
+    while !text.is_char_boundary(end) {
+        end -= 1;
+    }
+    text.get(..end).unwrap_or_default()
+}
+
+/// Maximum length in bytes of an output that always travels with its status.
+const SHORT_OUTPUT_MAX: usize = 256;
+
+impl Check {
+    pub(super) fn has_long_output(&self) -> bool {
+        self.output.len() > SHORT_OUTPUT_MAX
+    }
+
+    /// A copy with only the start of a long output.
+    pub(super) fn with_short_output(&self) -> Check {
+        const SUFFIX: &str = " ... (truncated)";
+        let start = cut(&self.output, SHORT_OUTPUT_MAX - SUFFIX.len());
+        Check { output: [start, SUFFIX].concat().into(), ..self.clone() }
+    }
+}
+
 /// Instructions for an external monitoring program that runs a check. Tidings only stores them in the catalog. Omitted
 /// fields are empty or zero.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -5,7 +5,7 @@ use alloc::format;
 use alloc::sync::Arc;
 use core::time::Duration;
 
-use super::check::{CheckSpec, Health, OUTPUT_MAX, Probe};
+use super::check::{CheckSpec, Health, OUTPUT_MAX, Probe, cut};
 use super::service::Text;
 use crate::input::CheckId;
 use crate::rng::Rng;
@@ -271,15 +271,6 @@ impl CheckState {
         self.output = output;
         changed
     }
-}
-
-/// As much of a text as fits into `max` bytes, cut between characters.
-fn cut(text: &str, max: usize) -> &str {
-    let mut end = max.min(text.len());
-    while !text.is_char_boundary(end) {
-        end -= 1;
-    }
-    text.get(..end).unwrap_or_default()
 }
 
 #[cfg(test)]

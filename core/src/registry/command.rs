@@ -205,4 +205,17 @@ pub enum RegistryError {
     /// The change is in effect, but could not be written to disk. A restart of the agent undoes it.
     #[error("the change is in effect, but could not be written to disk and will be lost on restart: {0}")]
     NotKept(String),
+    /// The registration would take this agent past its share of the catalog, which is a quarter of
+    /// [`registry.records_bytes_max`](crate::config::Registry::records_bytes_max).
+    #[error(
+        "this agent's registrations would take {size} bytes, but its share of the catalog is {max}, a quarter of \
+         timings.registry.records_bytes_max. Deregister unused services, or raise that setting on all agents"
+    )]
+    #[non_exhaustive]
+    OverShare {
+        /// The memory that this agent's records would take, in bytes.
+        size: usize,
+        /// This agent's share, in bytes.
+        max: usize,
+    },
 }

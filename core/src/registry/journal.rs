@@ -7,7 +7,7 @@
 //! The entries `awake` and `probing` hold wall-clock times in milliseconds. The agent writes `awake` when an
 //! application reports the status of a TTL check, but at most once every 10 s.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -81,6 +81,14 @@ pub(crate) fn read(bytes: &[u8], seed: u64, texts: &mut Interner) -> Recovered {
             recovered.records.push(record);
         }
     }
+    // A torn write can leave checks whose instance was not saved yet, or was already deleted.
+    let keys: BTreeSet<Key> = recovered.records.iter().map(|it| it.update.key().clone()).collect();
+    recovered.records.retain(|it| match &it.update {
+        Update::Put(record) => {
+            record.subject().is_none_or(|key| key.kind == Kind::Node || keys.contains(&key))
+        }
+        Update::Delete(..) => true,
+    });
     recovered
 }
 
@@ -132,6 +140,14 @@ impl Journal {
             self.compact_len = bytes.len();
             self.len = 0;
         } else {
+            // A crash can tear the write at any entry, and must not leave an instance without its checks.
+            let mut changed = Vec::from_iter(changed);
+            changed.sort_by_key(|key| match key.kind {
+                Kind::Node => 0,
+                Kind::Check if table.get(key).is_some() => 1,
+                Kind::Service => 2,
+                Kind::Check => 3,
+            });
             changed.iter().for_each(|key| put_record(own, table, key, &mut bytes));
         }
         self.len += bytes.len();

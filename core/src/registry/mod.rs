@@ -67,4 +67,6 @@ pub use self::own::{NODE_MAINTENANCE, OwnCheck, SERVICE_MAINTENANCE};
 pub use self::properties::VERSION_PROPERTY;
 #[doc(hidden)]
 pub use self::properties::{ACCESS_PROPERTY, ETCD_PROPERTY, REPLICA_PROPERTY};
+#[doc(hidden)]
+pub use self::view::CatalogStatus;
 pub use self::view::RegistryView;

@@ -8,8 +8,9 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use self::checks::Checks;
+use self::health::HealthIndex;
 use self::restarts::Run;
-use super::check::{CheckSpec, Probe};
+use super::check::{CheckSpec, Health, Probe};
 use super::command::RegistryError;
 use super::node::NodeInfo;
 use super::properties;
@@ -24,20 +25,23 @@ mod check_scheduler;
 mod checks;
 mod downtime;
 mod external;
+mod health;
 mod register;
 mod restarts;
 mod saved_results;
 mod self_writes;
+mod share;
 mod validate;
 
 pub use self::checks::OwnCheck;
 pub use self::register::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
+pub(crate) use self::share::share;
 
 /// The records that this agent owns: its own and those of its external nodes.
 #[derive(Clone, Debug)]
 pub(crate) struct LocalRecords {
     pub(crate) me: Text,
-    /// Stamp of the last write: the run of this agent, and the number of writes in it.
+    /// Stamp of the last write: the run of this agent, and the version within that run.
     generation: u64,
     version: u64,
     run: Run,
@@ -57,6 +61,15 @@ pub(crate) struct LocalRecords {
     pub(crate) unannounced: Vec<Key>,
     /// How many records this agent owns. The table could count them, in a pass over all of them.
     records: usize,
+    /// Memory of those records.
+    bytes: usize,
+    health: HealthIndex,
+    /// The last instance in the outbox that did not exist before.
+    pub(crate) new_instance: Option<Stamp>,
+    /// A check in the outbox has started to fail.
+    pub(crate) has_new_failure: bool,
+    /// The checks in the outbox that have a new status and long output.
+    pub(crate) long_results: Vec<Record>,
     /// Updates that are not gossiped yet.
     pub(crate) outbox: Vec<Update>,
     /// Keys whose latest state is not on disk yet.
@@ -104,6 +117,11 @@ impl LocalRecords {
             heartbeat_unsaved: false,
             unannounced: Vec::new(),
             records: 0,
+            bytes: 0,
+            health: HealthIndex::default(),
+            new_instance: None,
+            has_new_failure: false,
+            long_results: Vec::new(),
             outbox: Vec::new(),
             unsaved: BTreeSet::new(),
             configured: BTreeSet::new(),
@@ -119,6 +137,10 @@ impl LocalRecords {
     /// How many records this agent owns.
     pub(crate) const fn len(&self) -> usize {
         self.records
+    }
+
+    pub(crate) const fn bytes(&self) -> usize {
+        self.bytes
     }
 
     /// The number of this run.
@@ -167,8 +189,8 @@ impl LocalRecords {
             if update.key().owner != self.me {
                 renamed = Some(update.key().owner.clone());
                 self.rename(cx, table, update);
-            } else if let MergeResult::Applied(None) = table.write(update, until) {
-                self.records += 1;
+            } else if let MergeResult::Applied(before) = table.write(update.clone(), until) {
+                self.count(before.as_ref(), &update);
             }
         }
         for (spec, output) in checks {
@@ -207,33 +229,28 @@ impl LocalRecords {
         self.write(cx, table, Key { owner: self.me.clone(), node, kind, id }, body);
     }
 
-    fn next_stamp(&mut self) -> Stamp {
-        match self.version.checked_add(1) {
-            Some(version) => self.version = version,
-            // Only reachable if another member forged a stamp of this agent.
-            None => (self.generation, self.version) = (self.generation.saturating_add(1), 0),
-        }
+    fn next_stamp(&mut self, health: Health) -> Stamp {
+        Stamp { generation: self.generation, version: self.version } = self.last_stamp().next(health);
         self.last_stamp()
     }
 
     /// Writes a record, unless it is the same as before.
     pub(crate) fn write(&mut self, cx: &Context, table: &mut Table, key: Key, body: Body) {
         self.unsaved.insert(key.clone());
+        let body = self.fit_output(cx, table, &key, body);
         let same = |old: &Body| *old == body || key.kind == Kind::Service && bug!(cx, KeepsTheFirst);
         if table.get(&key).is_some_and(|record| same(record.body())) {
             return;
         }
         let time = self.registration_time(cx, table, &key, &body);
-        let record = Record::with_registration_time(table.seed(), key, self.next_stamp(), body, time);
-        self.put(cx, table, Update::Put(record));
+        self.put_record(cx, table, key, body, time);
     }
 
     /// Writes a record even if it is unchanged, with the current time as its registration time.
     pub(crate) fn renew(&mut self, cx: &Context, table: &mut Table, key: Key, body: Body) {
         self.unsaved.insert(key.clone());
         let time = self.time_of_day(cx).saturating_mul(1000).max(1);
-        let record = Record::with_registration_time(table.seed(), key, self.next_stamp(), body, time);
-        self.put(cx, table, Update::Put(record));
+        self.put_record(cx, table, key, body, time);
     }
 
     /// The time since a record was [renewed](Self::renew), in this run or an earlier one.
@@ -267,25 +284,55 @@ impl LocalRecords {
 
     /// Gossips the deletion of a key, even if it has no record.
     pub(crate) fn announce_deletion(&mut self, cx: &Context, table: &mut Table, key: Key) {
-        let stamp = self.next_stamp();
+        let stamp = self.next_stamp(Health::Passing);
         self.put(cx, table, Update::Delete(key, stamp));
     }
 
+    /// Writes a new version with this registration time.
+    fn put_record(&mut self, cx: &Context, table: &mut Table, key: Key, body: Body, time: u64) {
+        let stamp = self.next_stamp(self.health.of(&key));
+        self.put(
+            cx,
+            table,
+            Update::Put(Record::with_registration_time(table.seed(), key, stamp, body, time)),
+        );
+    }
+
+    /// Updates the totals after `update` has replaced `old`.
+    fn count(&mut self, old: Option<&Record>, update: &Update) {
+        let new = if let Update::Put(record) = update { Some(record) } else { None };
+        self.records = self.records + usize::from(new.is_some()) - usize::from(old.is_some());
+        self.bytes = (self.bytes + new.map_or(0, Record::bytes)).saturating_sub(old.map_or(0, Record::bytes));
+        self.health.on_change(update.key(), old, new);
+    }
+
+    fn on_check_written(&mut self, table: &Table, old: Option<&Record>, record: &Record) {
+        let before = old.and_then(Record::check).map(|it| it.status);
+        let Some(check) = record.check().filter(|it| Some(it.status) != before) else { return };
+        if before.is_some() && record.key().node == self.me {
+            let (status, output) = (check.status, check.output.clone());
+            self.check_events.push(Event::CheckChanged { check: record.key().id.clone(), status, output });
+        }
+        if check.has_long_output() {
+            self.long_results.push(record.clone());
+        }
+        if check.status != Health::Passing {
+            // Nobody is using an instance that has just been created.
+            let subject = record.subject().and_then(|key| table.get(&key));
+            self.has_new_failure |= subject.is_none_or(|it| Some(it.stamp()) != self.new_instance);
+        }
+    }
+
     fn put(&mut self, cx: &Context, table: &mut Table, update: Update) {
-        let exists = matches!(update, Update::Put(_));
         let merged = table.write(update.clone(), cx.now + cx.config.registry.tombstone_for);
         if let MergeResult::Applied(before) = merged {
-            self.records = self.records + usize::from(exists) - usize::from(before.is_some());
-            if let Update::Put(record) = &update
-                && record.key().node == self.me
-                && let Some((old, new)) = before.as_ref().and_then(Record::check).zip(record.check())
-                && old.status != new.status
-            {
-                self.check_events.push(Event::CheckChanged {
-                    check: record.key().id.clone(),
-                    status: new.status,
-                    output: new.output.clone(),
-                });
+            self.count(before.as_ref(), &update);
+            match &update {
+                Update::Put(record) if record.service().is_some() && before.is_none() => {
+                    self.new_instance = Some(record.stamp());
+                }
+                Update::Put(record) => self.on_check_written(table, before.as_ref(), record),
+                Update::Delete(..) => {}
             }
             self.has_written |= update.key().kind != Kind::Node || update.key().node != self.me;
             self.outbox.push(update);
@@ -333,16 +380,11 @@ impl LocalRecords {
         if let Some(body) = table.get(key).and_then(|it| it.with_time_left(self.ttl_left(cx, it)?)) {
             return self.renew(cx, table, key.clone(), body);
         }
-        let stamp = self.next_stamp();
-        let update = match table.get(key) {
-            Some(record) => {
-                let (body, time) = (record.body().clone(), record.registered_at());
-                Update::Put(Record::with_registration_time(table.seed(), key.clone(), stamp, body, time))
-            }
-            None => Update::Delete(key.clone(), stamp),
-        };
         self.unsaved.insert(key.clone());
-        self.put(cx, table, update);
+        match table.get(key).map(|record| (record.body().clone(), record.registered_at())) {
+            Some((body, time)) => self.put_record(cx, table, key.clone(), body, time),
+            None => self.announce_deletion(cx, table, key.clone()),
+        }
     }
 
     /// Gossips this agent's node record again.

@@ -58,6 +58,13 @@ impl Key {
         self.kind == Kind::Service && *self.node == *NODE && self.owner != self.node
     }
 
+    /// Whether the cluster itself needs this record: a member's node record, or a property of the agent. A leaking client
+    /// must not keep these out.
+    pub(super) fn is_essential(&self) -> bool {
+        self.kind == Kind::Node && self.node == self.owner
+            || self.is_property() && self.id.starts_with("tidings")
+    }
+
     /// Whether the record is a member's [`VERSION_PROPERTY`].
     #[doc(hidden)]
     #[must_use]
@@ -131,6 +138,7 @@ impl Registry {
         at_most("value of the property", value.len(), VALUE_MAX)?;
         own.has_room(cx, table, [key.clone()])?;
         let body = ttl::body(value.into(), ttl)?;
+        own.check_share_for(cx, table, &key, &body)?;
         match ttl {
             Some(_) => own.renew(cx, table, key, body),
             None => own.write(cx, table, key, body),

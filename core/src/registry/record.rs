@@ -1,5 +1,7 @@
 //! Records, the registry's unit of replication, along with their keys, versions and updates.
 
+mod stamped_health;
+
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use core::fmt;
@@ -20,7 +22,7 @@ use crate::trie;
 pub struct Stamp {
     /// The owner's [generation](crate::config::Registry::generation), which increases with each restart.
     pub generation: u64,
-    /// A counter that increases with each write during one run of the owning agent.
+    /// A number that increases with each write during one run of the owning agent. It does not count the writes.
     pub version: u64,
 }
 
@@ -72,6 +74,11 @@ pub struct Key {
 impl Key {
     pub(super) fn new(owner: &Text, node: &Text, kind: Kind, id: &Text) -> Self {
         Key { owner: owner.clone(), node: node.clone(), kind, id: id.clone() }
+    }
+
+    /// The key of the record of this key's node.
+    pub(super) fn of_node(&self) -> Key {
+        Key::new(&self.owner, &self.node, Kind::Node, &Text::default())
     }
 
     #[must_use]
@@ -152,9 +159,14 @@ impl Body {
     }
 }
 
+/// The sizes of an [`Entry`], and of a pointer to a text or a slice, on a 64-bit platform.
+const ENTRY_BYTES: usize = 184;
+const POINTER_BYTES: usize = 16;
+const _: () = assert!(size_of::<Entry>() <= ENTRY_BYTES && size_of::<Text>() <= POINTER_BYTES);
+
 /// Bytes of texts and of the pointers that hold them: many short texts take more than their letters.
 fn texts<'a>(texts: impl IntoIterator<Item = &'a Text>) -> usize {
-    texts.into_iter().map(|text| size_of::<Text>() + text.len()).sum()
+    texts.into_iter().map(|text| POINTER_BYTES + text.len()).sum()
 }
 
 fn pairs(pairs: &[(Text, Text)]) -> usize {
@@ -176,9 +188,8 @@ impl Body {
             Body::Check(it) => {
                 let words = [&it.name, &it.notes, &it.output, &it.service_id, &it.service_name, &it.kind];
                 let definition = it.definition.as_ref().map_or(0, |it| {
-                    let line = |(name, values): &(Text, Box<[Text]>)| {
-                        size_of::<Box<[Text]>>() + texts([name]) + texts(values)
-                    };
+                    let line =
+                        |(name, values): &(Text, Box<[Text]>)| POINTER_BYTES + texts([name]) + texts(values);
                     let header = it.header.iter().map(line);
                     texts([&it.http, &it.method, &it.body, &it.tcp]) + header.sum::<usize>()
                 });
@@ -186,6 +197,11 @@ impl Body {
             }
         }
     }
+}
+
+/// Approximate memory of a record with this content. It is the same on every platform, so that simulations replay.
+pub(super) fn record_bytes(key: &Key, body: &Body) -> usize {
+    ENTRY_BYTES + key.id.len() + body.bytes()
 }
 
 /// One immutable version of a registered node, service instance or check. Clones share their memory.
@@ -263,7 +279,13 @@ impl Record {
 
     /// Bytes of memory that the record takes, about.
     pub(crate) fn bytes(&self) -> usize {
-        size_of::<Entry>() + self.key().id.len() + self.body().bytes()
+        record_bytes(self.key(), self.body())
+    }
+
+    /// For a check, the key of the instance or node that it belongs to.
+    pub(super) fn subject(&self) -> Option<Key> {
+        let (key, id) = (self.key(), &self.check()?.service_id);
+        Some(Key::new(&key.owner, &key.node, if id.is_empty() { Kind::Node } else { Kind::Service }, id))
     }
 
     /// Returns the record's content: a node, service instance or check.

@@ -6,6 +6,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
+use super::anti_entropy::fallback::Fallback;
 use super::anti_entropy::handover::Handover;
 use super::check::Health;
 use super::command::{RegistryCommand, RegistryError};
@@ -13,6 +14,7 @@ use super::encoding::RECORD_MAX;
 use super::gossip::batches::Batches;
 use super::gossip::fetches::{Fetches, TO_FETCH_MAX};
 use super::gossip::held_back::{HELD_BACK_MAX, HeldBack};
+use super::gossip::overdue::Awaited;
 use super::interner::Interner;
 use super::journal::{self, Journal, Waiter};
 use super::limits::fits;
@@ -50,6 +52,8 @@ pub(crate) struct Registry {
     journal: Option<Journal>,
     pub(super) held_back: HeldBack,
     pub(super) fetches: Fetches,
+    pub(super) awaited: Awaited,
+    pub(super) fallback: Fallback,
     pub(super) batches: Batches,
     pub(super) sync: Sync,
     pub(super) remote: RemoteWrites,
@@ -116,6 +120,8 @@ impl Registry {
             journal: config.durable.then(Journal::new),
             held_back: HeldBack::default(),
             fetches: Fetches::default(),
+            awaited: Awaited::default(),
+            fallback: Fallback::default(),
             batches: Batches::default(),
             sync: Sync::default(),
             remote: RemoteWrites::default(),
@@ -201,7 +207,11 @@ impl Registry {
         waiter: Waiter,
         command: RegistryCommand,
     ) {
-        let result = self.prepare_external_write(cx, swim, &command).and_then(|()| self.execute(cx, command));
+        let result = self
+            .own
+            .check_share(cx, &self.table, &command)
+            .and_then(|()| self.prepare_external_write(cx, swim, &command))
+            .and_then(|()| self.execute(cx, command));
         self.answer_when_saved(cx, waiter, result);
     }
 
@@ -284,6 +294,7 @@ impl Registry {
     /// Persists the changes, if the registry is durable. Returns whether `waiter` is answered later.
     fn save(&mut self, cx: &mut Context, waiter: Option<Waiter>) -> bool {
         let Registry { journal, own, table, .. } = self;
+        own.restamp_changed_health(cx, table);
         match journal {
             Some(journal) => journal.save(cx, own, table, waiter),
             None => {
@@ -341,6 +352,8 @@ impl Registry {
 
     /// Takes out the changes that are not gossiped yet.
     pub(crate) fn take_outbox(&mut self) -> Vec<Update> {
+        (self.own.new_instance, self.own.has_new_failure) = (None, false);
+        self.own.long_results.clear();
         core::mem::take(&mut self.own.outbox)
     }
 }

@@ -199,6 +199,11 @@ impl SyncSession {
         self.opening.take()
     }
 
+    /// Whether the session compares all records, instead of fetching some.
+    pub(crate) const fn is_comparison(&self) -> bool {
+        self.has_accepted_comparison || matches!(self.role, Role::Dialler { .. })
+    }
+
     pub(crate) const fn has_connected(&self) -> bool {
         self.opening.is_none()
     }
@@ -444,7 +449,7 @@ fn fault(error: Malformed) -> Refusal {
 
 /// The records with these digests, which are in ascending order.
 fn select<'a>(baseline: &'a Baseline, digests: &'a [u64]) -> impl Iterator<Item = Update> + 'a {
-    let found = move |record: &&Record| digests.binary_search(&record.digest()).is_ok();
+    let found = move |record: &&Record| digests.binary_search(&baseline.digest_of(record)).is_ok();
     // Without any digest, the pass over all records is spared.
     let records = (!digests.is_empty()).then(|| baseline.records()).into_iter().flatten();
     records.filter(found).map(|record| Update::Put(record.clone()))

@@ -1,9 +1,15 @@
 //! The records of all members that a node holds, and their tombstones.
 
+mod capacity;
+mod dropped;
+
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::cmp::Ordering;
 
+use self::capacity::Pressure;
+use self::dropped::Dropped;
+pub(crate) use self::dropped::Originals;
 use super::node::NodeInfo;
 use super::precedence::{CurrentEntry, precedence};
 use super::properties::{self, PropertyIndex};
@@ -13,8 +19,6 @@ use super::sketch::Sketch;
 use crate::time::Time;
 use crate::trie::{Pool, Trie};
 
-/// How many records that there was no room for are remembered, so that others need not send them again.
-const REFUSED_MAX: usize = 1 << 16;
 /// The key of the sketch that every member keeps up to date, so that a comparison needs no pass over all
 /// records on either side.
 pub(crate) const SHARED_KEY: u32 = 0;
@@ -42,13 +46,6 @@ struct Tombstone {
     until: Time,
 }
 
-/// A record that there was no room for.
-#[derive(Clone, Copy, Debug)]
-struct Refused {
-    digest: u64,
-    bytes: usize,
-}
-
 /// The records that a node holds, and the deletions it remembers. A key has one or the other, never both.
 #[derive(Clone, Debug)]
 pub(crate) struct Table {
@@ -61,8 +58,10 @@ pub(crate) struct Table {
     expiring: BTreeSet<(Time, Key)>,
     /// Memory that `records` take.
     bytes: usize,
-    /// Records that there was no room for, by their positions in `records`.
-    refused: BTreeMap<u64, Refused>,
+    dropped: Dropped,
+    pressure: Pressure,
+    /// This node's name, once it has written a record. Its records are never dropped.
+    local: Option<Text>,
     /// Owners that departed so long ago that new members of release 0.3.0 and earlier do not learn of them. The value is
     /// whether there was room for all of the owner's records.
     absent: BTreeMap<Text, bool>,
@@ -91,24 +90,17 @@ pub(crate) struct Limits {
     pub(crate) tombstones: usize,
 }
 
-impl Limits {
-    /// Whether there is room for a record of `bytes` that replaces one of `held` bytes, if any.
-    fn admit(self, table: &Table, held: Option<usize>, bytes: usize) -> bool {
-        let grows = held.is_none_or(|held| bytes > held);
-        let room = self.bytes.saturating_sub(table.bytes - held.unwrap_or_default());
-        (held.is_some() || table.records.len() < self.records) && (!grows || bytes <= room)
-    }
-}
-
 impl Table {
-    pub(crate) const fn new(seed: u64, limits: Limits) -> Self {
+    pub(crate) fn new(seed: u64, limits: Limits) -> Self {
         Table {
             seed,
             records: Trie::new(),
             bytes: 0,
             tombstones: BTreeMap::new(),
             expiring: BTreeSet::new(),
-            refused: BTreeMap::new(),
+            dropped: Dropped::new(seed),
+            pressure: Pressure::default(),
+            local: None,
             absent: BTreeMap::new(),
             evictable: BTreeSet::new(),
             properties: PropertyIndex::new(),
@@ -203,14 +195,20 @@ impl Table {
     /// Digests of the records that there is still no room for. They count as held when tables are compared,
     /// or else others would send them each time.
     pub(crate) fn refused(&self) -> impl Iterator<Item = u64> {
-        let refused = self.refused.values().filter(|it| !self.limits.admit(self, None, it.bytes));
-        refused.map(|it| it.digest)
+        self.dropped.digests()
+    }
+
+    pub(crate) const fn dropped(&self) -> &Dropped {
+        &self.dropped
     }
 
     /// Digests of the records of absent owners. They count only in comparisons with [`FULL_KEY`], because a peer that
     /// does not know these owners would be sent them each time.
     pub(crate) fn absent(&self) -> impl Iterator<Item = u64> {
-        self.absent.keys().flat_map(|owner| self.of_owner(owner)).map(Record::digest)
+        self.absent
+            .keys()
+            .flat_map(|owner| self.of_owner(owner))
+            .map(|it| self.dropped.originals.digest_of(it))
     }
 
     /// The digest of the records that [`digest`](Self::digest) omits. `None` if there was no room for some of them.
@@ -220,7 +218,8 @@ impl Table {
 
     /// The digest of everything that others need not send. Tables that agree have the same.
     pub(crate) fn digest(&self) -> u64 {
-        let held = self.refused().fold(self.records.digest(), u64::wrapping_add);
+        let held = self.records.digest().wrapping_add(self.dropped.originals.correction());
+        let held = self.refused().fold(held, u64::wrapping_add);
         self.absent().fold(held, u64::wrapping_sub)
     }
 
@@ -231,7 +230,7 @@ impl Table {
         }
         let kept = self.sketch.get_or_insert_with(|| {
             let mut sketch = Sketch::new(SHARED_KEY.into());
-            sketch.grow(SYMBOLS_CACHED, self.records.iter().map(Record::digest));
+            sketch.grow(SYMBOLS_CACHED, self.records.iter().map(|it| self.dropped.originals.digest_of(it)));
             sketch
         });
         let mut sketch = kept.clone();
@@ -270,27 +269,41 @@ impl Table {
 
     /// Merges an update from another member. Its tombstone, if it is a deletion, is kept until `until`.
     pub(crate) fn merge(&mut self, update: Update, until: Time) -> MergeResult {
-        self.take_in(update, until, self.limits)
+        self.take_in(update, until, Self::put_if_room)
     }
 
     /// As [`merge`](Self::merge), for this node's own writes. There is always room for them, whatever others
     /// have sent: what is registered here has a bound of its own.
     pub(crate) fn write(&mut self, update: Update, until: Time) -> MergeResult {
-        self.take_in(update, until, Limits { records: usize::MAX, bytes: usize::MAX, ..self.limits })
+        self.local.get_or_insert_with(|| update.key().owner.clone());
+        self.take_in(update, until, |table, record, old| table.put(record, old, None))
     }
 
-    fn take_in(&mut self, update: Update, until: Time, limits: Limits) -> MergeResult {
+    fn take_in(
+        &mut self,
+        update: Update,
+        until: Time,
+        put: fn(&mut Self, Record, Option<Record>) -> MergeResult,
+    ) -> MergeResult {
         let (held, generation) = (self.held(update.key()), update.stamp().generation);
         // No record below the floor is held, which often saves looking the floor up.
         let is_above_floor = matches!(held, CurrentEntry::Record(it) if it.stamp().generation <= generation);
         if !is_above_floor && generation < self.floor(&update.key().owner) {
             return self.newer_than(&update).map_or(MergeResult::Known, MergeResult::Stale);
         }
+        let old = if let CurrentEntry::Record(it) = held { Some(it) } else { None };
+        // A copy without output may have the stamp of an older owner's previous write.
+        if old.is_some_and(|it| it.stamp() == update.stamp() && self.dropped.originals.has_copy(it)) {
+            return MergeResult::Known;
+        }
         match precedence(&update, held) {
             Ordering::Less => self.latest(update.key()).map_or(MergeResult::Known, MergeResult::Stale),
             Ordering::Equal => MergeResult::Known,
             Ordering::Greater => match update {
-                Update::Put(record) => self.put(record, limits),
+                Update::Put(record) => {
+                    let old = old.cloned();
+                    put(self, record, old)
+                }
                 Update::Delete(key, stamp) => self.insert_tombstone(key, stamp, until),
             },
         }
@@ -311,23 +324,21 @@ impl Table {
         newer.or(void)
     }
 
-    fn put(&mut self, record: Record, limits: Limits) -> MergeResult {
+    /// Replaces `old`. `original` is set if the record is a copy of that check without its output.
+    fn put(&mut self, record: Record, old: Option<Record>, original: Option<&Record>) -> MergeResult {
         let position = crate::trie::Record::hash(&record);
-        let old = self.records.get(position, record.key()).cloned();
         let (held, bytes) = (old.as_ref().map(Record::bytes), record.bytes());
-        if !self.make_room(&record.key().owner, limits, held, bytes) {
-            // The version held before is out of date now.
-            self.take_out(record.key());
-            self.refuse(&record);
-            return MergeResult::Full;
+        let old_digest = old.as_ref().map(|old| self.dropped.release(old));
+        self.dropped.remove(record.key());
+        if let Some(original) = original {
+            self.dropped.insert_copy(&record, original);
         }
-        self.refused.remove(&position);
         self.remove_tombstone(position, record.key());
         if record.key().kind == Kind::Service {
             self.latest_registration = self.latest_registration.max(record.registered_at());
         }
         let raised = self.floor_raised_by(&record);
-        let digest = record.digest();
+        let digest = original.unwrap_or(&record).digest();
         self.bytes = self.bytes - held.unwrap_or_default() + bytes;
         if record.key().is_property() {
             let value = properties::value(&record);
@@ -341,7 +352,7 @@ impl Table {
         }
         self.records.replace(old.as_ref(), record, self.pool.as_mut());
         if let Some(sketch) = &mut self.sketch {
-            old.iter().for_each(|old| sketch.remove(old.digest()));
+            old_digest.into_iter().for_each(|digest| sketch.remove(digest));
             sketch.insert(digest);
         }
         if let Some((owner, floor)) = raised {
@@ -350,41 +361,9 @@ impl Table {
         MergeResult::Applied(old)
     }
 
-    /// Returns whether there is room for a record, after evicting former owners if necessary.
-    fn make_room(&mut self, owner: &str, limits: Limits, held: Option<usize>, bytes: usize) -> bool {
-        if let Some(is_complete) = self.absent.get(owner) {
-            return (*is_complete || held.is_some()) && limits.admit(self, held, bytes);
-        }
-        while !limits.admit(self, held, bytes) {
-            let Some(evicted) = self.evictable.pop_first() else { return false };
-            self.take_out_where(&evicted, |_| true);
-            self.absent.insert(evicted, false);
-        }
-        true
-    }
-
-    fn refuse(&mut self, record: &Record) {
-        if let Some(is_complete) = self.absent.get_mut(&record.key().owner) {
-            *is_complete = false;
-            return;
-        }
-        let position = crate::trie::Record::hash(record);
-        if self.refused.len() < REFUSED_MAX || self.refused.contains_key(&position) {
-            self.refused.insert(position, Refused { digest: record.digest(), bytes: record.bytes() });
-        }
-    }
-
-    /// From now on others may send an owner's refused records again.
-    fn forget_refused(&mut self, owner: &str) {
-        let start = owner_position(self.seed, owner);
-        let positions = self.refused.range(start..=start | u64::from(u32::MAX));
-        let positions: Vec<u64> = positions.map(|(position, _)| *position).collect();
-        positions.iter().for_each(|position| _ = self.refused.remove(position));
-    }
-
     /// Excludes an absent owner's records from comparisons.
     pub(crate) fn hide_owner(&mut self, owner: Text) {
-        self.forget_refused(&owner);
+        self.forget_dropped(&owner);
         self.absent.insert(owner, true);
     }
 
@@ -410,7 +389,7 @@ impl Table {
 
     fn drop_below(&mut self, owner: &str, floor: u64) {
         self.take_out_where(owner, |record| record.stamp().generation < floor);
-        self.forget_refused(owner);
+        self.forget_dropped(owner);
     }
 
     fn take_out_where(&mut self, owner: &str, matches: impl Fn(&&Record) -> bool) {
@@ -429,8 +408,9 @@ impl Table {
             self.changed_ttls.extend(old.ttl().map(|_| key.clone()));
             self.changed_properties.push((key.clone(), None));
         }
-        if let (Some(sketch), Some(old)) = (&mut self.sketch, &old) {
-            sketch.remove(old.digest());
+        let digest = old.as_ref().map(|old| self.dropped.release(old));
+        if let (Some(sketch), Some(digest)) = (&mut self.sketch, digest) {
+            sketch.remove(digest);
         }
         old
     }
@@ -438,7 +418,9 @@ impl Table {
     fn insert_tombstone(&mut self, key: Key, stamp: Stamp, until: Time) -> MergeResult {
         let position = key.hash(self.seed);
         self.remove_tombstone(position, &key);
-        self.refused.remove(&position);
+        if self.dropped.stamp_of(&key).is_some_and(|evicted| evicted <= stamp) {
+            self.dropped.remove(&key);
+        }
         let old = self.take_out(&key);
         self.tombstones.insert((position, key.clone()), Tombstone { stamp, until });
         self.expiring.insert((until, key));
@@ -480,7 +462,7 @@ impl Table {
         let deleted = deleted.take_while(|(position, _)| *position <= start | u64::from(u32::MAX));
         let deleted: Vec<(u64, Key)> = deleted.filter(|(_, key)| *key.owner == *owner).cloned().collect();
         deleted.iter().for_each(|(position, key)| self.remove_tombstone(*position, key));
-        self.forget_refused(owner);
+        self.forget_dropped(owner);
         self.restore_owner(owner);
     }
 }

@@ -1,5 +1,8 @@
 //! The records that a node's registry holds at one moment, for readers.
 
+mod catalog_status;
+
+pub use self::catalog_status::CatalogStatus;
 use super::properties::{self, PropertyIndex};
 use super::record::{Key, Kind, LentKey, Record};
 use super::service::Text;

@@ -106,6 +106,10 @@ pub(crate) enum Notice {
     ConflictResolved(Name),
     /// A join has succeeded or failed.
     JoinEnded(JoinOutcome),
+    /// A member has answered a probe only over TCP.
+    UdpFailed(Name),
+    /// Repeated requests for a message that this member has advertised got no response.
+    RepairFailed(Name),
     /// A stream of the registry has failed.
     SessionFailed { id: StreamId, peer: SocketAddr, reason: String },
     /// The stream of a request has failed.

@@ -1,6 +1,7 @@
 //! What an agent registers, and how its checks fare, in virtual time.
 
 mod disk;
+mod partial;
 mod probes;
 mod tags;
 
@@ -132,9 +133,9 @@ impl Agent {
         self.catalog.service("web").map(|it| (it.shown.id().to_string(), it.health())).collect()
     }
 
-    /// Number of writes so far, from the newest stamp.
+    /// Number of writes so far, plus a constant. Each write takes four versions.
     fn writes(&self) -> u64 {
-        self.node.registry().records().iter().map(|record| record.stamp().version).max().unwrap_or(0)
+        self.node.registry().records().iter().map(|record| record.stamp().version / 4).max().unwrap_or(0)
     }
 }
 

@@ -5,6 +5,7 @@
 mod accidents;
 mod actor_requests;
 mod adoption;
+mod blocked_paths;
 mod catalog;
 mod channels;
 mod datacenters;
@@ -16,6 +17,7 @@ mod events;
 mod fail;
 mod first_join;
 mod former_members;
+mod full_catalog;
 mod gossip;
 mod hostile;
 mod intents;

@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use crate::registry::record::Record;
-use crate::registry::table::{FULL_KEY, Table};
+use crate::registry::table::{FULL_KEY, Originals, Table};
 use crate::trie::Trie;
 
 /// The records that a node held when a session began, less those that the other side cannot have.
@@ -15,6 +15,7 @@ pub(crate) struct Baseline {
     refused: Vec<u64>,
     /// Sorted digests of the records of absent owners, unless the session compares those too.
     absent: Vec<u64>,
+    originals: Originals,
 }
 
 impl Baseline {
@@ -25,7 +26,12 @@ impl Baseline {
             absent.extend(table.absent());
             absent.sort_unstable();
         }
-        Baseline { records: table.records().clone(), refused: table.refused().collect(), absent }
+        Baseline {
+            records: table.records().clone(),
+            refused: table.refused().collect(),
+            absent,
+            originals: table.dropped().originals.clone(),
+        }
     }
 
     /// How many digests the two sides compare.
@@ -35,7 +41,12 @@ impl Baseline {
 
     /// The digests that the two sides compare.
     pub(crate) fn digests(&self) -> impl Iterator<Item = u64> {
-        self.records().map(Record::digest).chain(self.refused.iter().copied())
+        self.records().map(|it| self.digest_of(it)).chain(self.refused.iter().copied())
+    }
+
+    /// The digest under which one of these records is compared.
+    pub(crate) fn digest_of(&self, record: &Record) -> u64 {
+        self.originals.digest_of(record)
     }
 
     /// The records that can be sent.
@@ -55,6 +66,6 @@ impl Baseline {
     }
 
     fn is_absent(&self, record: &Record) -> bool {
-        !self.absent.is_empty() && self.absent.binary_search(&record.digest()).is_ok()
+        !self.absent.is_empty() && self.absent.binary_search(&self.digest_of(record)).is_ok()
     }
 }

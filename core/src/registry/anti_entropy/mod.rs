@@ -2,6 +2,7 @@
 
 pub(crate) mod baseline;
 mod bulk;
+pub(crate) mod fallback;
 pub(crate) mod frames;
 pub(crate) mod handover;
 pub(crate) mod receipt;

@@ -12,6 +12,7 @@ use core::time::Duration;
 use bytes::BytesMut;
 
 use super::bulk::PUSH_DELAY;
+use super::fallback::PEERS_MAX;
 use super::frames::Frame;
 use crate::context::Context;
 use crate::event::Event;
@@ -61,7 +62,7 @@ pub(crate) struct PeerDigests<'a> {
 
 impl Sync {
     /// Whether this node knows of records that it has not fetched since it started. It gives up if it cannot dial out.
-    fn is_catching_up(&self) -> bool {
+    pub(in crate::registry) fn is_catching_up(&self) -> bool {
         let has_begun = self.current.is_some()
             || self.failures > 0
             || self.has_postponed
@@ -134,6 +135,7 @@ impl Registry {
             }
         }
         if is_equal {
+            self.fallback.behind_since = None;
             // An equal digest proves nothing if the node has joined itself, or has only met other newcomers.
             self.sync.compared |= self.table.records().len() > self.own.len() && !self.sync.is_catching_up();
         } else if digest.len() == DIGEST {
@@ -156,6 +158,15 @@ impl Registry {
     pub(crate) fn on_own_name_confirmed(&mut self, cx: &mut Context, swim: &mut Swim) {
         self.on_refuted(cx);
         self.on_sync_tick(cx, swim);
+    }
+
+    /// Fetches what a full table has dropped, if there is room again.
+    pub(in crate::registry) fn refill(&mut self, cx: &mut Context) {
+        if let Some(dropped) = self.table.take_dropped_if_room() {
+            // Other members have probably evicted the same records.
+            dropped.owners().take(PEERS_MAX).for_each(|owner| self.catch_up_with(cx, owner.clone()));
+            self.plan_follow_ups(cx);
+        }
     }
 
     /// Schedules further sessions after one that brought many records.
@@ -331,6 +342,11 @@ impl Registry {
         let session = self.sync.sessions.remove(&id);
         if let Some(session) = &session {
             self.continue_handover(cx, swim, id, session, complete);
+            if complete {
+                self.fallback.on_completed(id, session);
+            } else if self.sync.current == Some(id) {
+                self.fallback.behind_since.get_or_insert(cx.now);
+            }
             if session.exceeds_gossip {
                 self.plan_pushes(cx, swim);
             }

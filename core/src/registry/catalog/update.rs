@@ -11,7 +11,7 @@ use super::{Catalog, CatalogEntry, Claim, Node, ServiceIndex, lower};
 use crate::btree::{Map, Set};
 use crate::lamport::LamportTime;
 use crate::registry::orphans::NOBODY;
-use crate::registry::record::{Body, Kind, Record};
+use crate::registry::record::{Body, Key, Kind, Record};
 use crate::registry::service::Text;
 use crate::swim::table::member::{Member, Status};
 use crate::trie::Trie;
@@ -44,7 +44,7 @@ impl Catalog {
     /// Brings the catalog up to date and returns what changed. `view` is the current member list, and `records` holds
     /// all current registry records. Runs in time proportional to the number of changes since the previous call.
     pub fn update(&mut self, view: &View, records: &Trie<Record>) -> Changes {
-        let mut update = Update { at: self.index + 1, changes: Changes::default() };
+        let mut update = Update::new(self.index + 1);
         let before = core::mem::replace(&mut self.view, view.clone());
         before.all().diff(view.all(), |old, new| {
             if let Some(member) = new.or(old) {
@@ -53,6 +53,11 @@ impl Catalog {
         });
         let before = core::mem::replace(&mut self.records, records.clone());
         before.diff(records, |old, new| update.record(self, old, new));
+        for subject in core::mem::take(&mut update.affected) {
+            for (old, new) in self.outdated_placeholders(&subject) {
+                update.record(self, old.as_ref(), new.as_ref());
+            }
+        }
         update.finish(self)
     }
 
@@ -68,9 +73,15 @@ struct Update {
     /// The [index](Catalog::index) of the update.
     at: u64,
     changes: Changes,
+    /// The instances and nodes whose placeholder checks may have to change.
+    affected: BTreeSet<Key>,
 }
 
 impl Update {
+    fn new(at: u64) -> Self {
+        Update { at, changes: Changes::default(), affected: BTreeSet::new() }
+    }
+
     fn finish(self, catalog: &mut Catalog) -> Changes {
         if !self.changes.is_empty() {
             catalog.index = self.at;
@@ -154,9 +165,19 @@ impl Update {
         };
         let shown = node.shows(slot);
         let claim = &mut node.claims[slot];
+        self.affected.extend(old.into_iter().chain(new).filter_map(|it| claim.affected_by(it)));
+        let is_restamped = old.zip(new).is_some_and(|(old, new)| differ_only_in_version(old, new));
         let records = match key.kind {
             Kind::Node => {
                 claim.info = new.cloned();
+                if is_restamped {
+                    return;
+                }
+                if key.node == key.owner {
+                    // This record decides whether the owner's stamps carry health.
+                    let external = catalog.external_nodes.get(&key.owner).into_iter().flat_map(Set::keys);
+                    self.affected.extend(external.map(|node| Key { node: node.clone(), ..key.clone() }));
+                }
                 self.update_visibility(catalog, &key.node);
                 if catalog.node(&key.node).is_some() {
                     self.node_changed(catalog, &key.node);
@@ -169,10 +190,15 @@ impl Update {
         let before =
             old.and_then(|old| records.remove::<Sorted<dyn HasSortKey>>(&Sorted(within(old.entry()))));
         if let Some(record) = new.cloned() {
-            let created = before.map_or(at, |(shown, ())| shown.0.created);
-            records.insert(Sorted(CatalogEntry { record, created, modified: at }), ());
+            let (created, modified) = before.map_or((at, at), |(it, ())| (it.0.created, it.0.modified));
+            let entry = CatalogEntry { record, created, modified: if is_restamped { modified } else { at } };
+            claim.had_placeholders |= entry.is_placeholder();
+            records.insert(Sorted(entry), ());
         }
-        if shown {
+        if shown && is_restamped {
+            // The indexes must point to the new version, but no client needs to wake up.
+            Update::new(at).reindex(catalog, old, new);
+        } else if shown {
             self.reindex(catalog, old, new);
         }
         self.drop_if_empty(catalog, &key.node);
@@ -363,6 +389,14 @@ impl Node {
 
 fn node_or_new<'a>(nodes: &'a mut Map<Text, Arc<Node>>, name: &Text, at: u64) -> &'a mut Node {
     Arc::make_mut(nodes.get_or_insert_with(name, || Arc::new(Node::new(name.clone(), at))))
+}
+
+/// Whether the owner has written an instance or a node again without changing it, as it does when its health changes.
+fn differ_only_in_version(old: &Record, new: &Record) -> bool {
+    new.check().is_none()
+        && new.stamp().health().is_some()
+        && old.registered_at() == new.registered_at()
+        && old.body() == new.body()
 }
 
 /// Whether two versions of a record have the same keys in all indexes.

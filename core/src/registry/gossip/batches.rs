@@ -11,7 +11,6 @@ use core::time::Duration;
 
 use super::messages::{self, BATCH, HEADER_LEN, SUBMISSION, UPDATES};
 use crate::context::Context;
-use crate::registry::check::Health;
 use crate::registry::record::{Key, Kind, Update};
 use crate::registry::state::Registry;
 use crate::swim::Swim;
@@ -183,7 +182,7 @@ impl Batches {
 impl Registry {
     /// Hands this node's own changes to the root. Returns `false` if they must go on the rings.
     pub(super) fn submit(&mut self, cx: &mut Context, swim: &mut Swim, updates: &[Update]) -> bool {
-        if !can_wait(updates) {
+        if !updates.iter().all(|it| is_batchable(it.key())) {
             return false;
         }
         let batches = &mut self.batches;
@@ -202,7 +201,7 @@ impl Registry {
             }
         }
         let Some(root) = root else { return self.on_submission(cx, swim, changes.bytes, changes.keys) };
-        swim.send_to_root(cx, &root, &messages::wrap(SUBMISSION, &changes.bytes));
+        swim.send_to_member(cx, &root, &messages::wrap(SUBMISSION, &changes.bytes));
         batches.expect(cx, changes, true);
         true
     }
@@ -255,11 +254,4 @@ impl Registry {
 /// Whether a record is an instance or a check. Nodes and properties decide about leaders and owners, so they never wait.
 pub(super) fn is_batchable(key: &Key) -> bool {
     key.kind != Kind::Node && !key.is_property()
-}
-
-/// A check that starts to fail never waits. A new instance may, whatever the status of its checks.
-fn can_wait(updates: &[Update]) -> bool {
-    let fails = |update: &Update| matches!(update, Update::Put(record) if record.check().is_some_and(|it| it.status != Health::Passing));
-    updates.iter().all(|it| is_batchable(it.key()))
-        && (updates.iter().any(|it| it.key().kind == Kind::Service) || !updates.iter().any(fails))
 }

@@ -9,14 +9,19 @@
 //! | 1 | notices: the member that has the record (text), its size in bytes, its key and stamp (in a deletion's form) |
 //! | 2 | a submission: updates for the root of the tree to put into a [batch](super::batches) |
 //! | 3 | a batch: updates to pass down the tree. A member that requests it receives it as kind 0 |
+//! | 4 | a [status](super::status): a hash of the record, a check's status and output, its key and stamp (in a deletion's form) |
+//! | 5 | a callback request: the member (text) that asks the receiver to open a comparison with it |
+//!
+//! Releases up to 0.5.0 ignore kinds 4 and 5.
 
 use alloc::vec::Vec;
 
+use super::status;
 use crate::error::Malformed;
 use crate::hash;
 use crate::registry::encoding::{Front, RECORD_MAX};
 use crate::registry::interner::Interner;
-use crate::registry::record::{Key, Stamp, Update};
+use crate::registry::record::{Key, Record, Stamp, Update};
 use crate::registry::service::Text;
 use crate::registry::table::Table;
 use crate::wire::message::MessageType;
@@ -27,6 +32,8 @@ pub(super) const UPDATES: u8 = 0;
 const NOTICES: u8 = 1;
 pub(super) const SUBMISSION: u8 = 2;
 pub(super) const BATCH: u8 = 3;
+const STATUS: u8 = 4;
+const CALLBACK: u8 = 5;
 /// Bytes of a message before its items.
 pub(super) const HEADER_LEN: usize = 3;
 
@@ -44,6 +51,7 @@ pub(crate) struct Notice {
 pub(crate) enum Item {
     Update(Update),
     Notice(Notice),
+    Callback(Text),
 }
 
 /// Appends a message with one update.
@@ -62,6 +70,18 @@ pub(crate) fn encode_notice(holder: &str, update: &Update, size: usize, out: &mu
     out.extend([MessageType::User as u8, SerfType::Registry as u8, NOTICES]);
     Writer::new(out, Dialect::Gossip).str(holder).uint(size as u64);
     Update::Delete(update.key().clone(), update.stamp()).encode(out);
+}
+
+/// Appends a message with the status of one record.
+pub(super) fn encode_status(record: &Record, out: &mut Vec<u8>) {
+    out.extend([MessageType::User as u8, SerfType::Registry as u8, STATUS]);
+    status::encode(record, out);
+}
+
+pub(in crate::registry) fn callback_request(me: &str) -> Vec<u8> {
+    let mut message = wrap(CALLBACK, &[]);
+    Writer::new(&mut message, Dialect::Gossip).str(me);
+    message
 }
 
 /// Reads a message behind its Serf type byte. Calls `each` for every item up to the first fault, except
@@ -83,6 +103,14 @@ pub(crate) fn decode(
             UPDATES if skip_known(&mut reader, table) => {}
             UPDATES | SUBMISSION | BATCH => each(Item::Update(Update::decode(&mut reader, seed, texts)?)),
             NOTICES => each(Item::Notice(read_notice(&mut reader, seed, texts)?)),
+            STATUS => {
+                // Rebuilding a large record is expensive, so a message has only one.
+                status::decode(&mut reader, table, texts)?
+                    .into_iter()
+                    .for_each(|it| each(Item::Update(Update::Put(it))));
+                return Ok(1);
+            }
+            CALLBACK => each(Item::Callback(texts.find(reader.str()?))),
             _ => break,
         }
         count += 1;
@@ -124,7 +152,7 @@ mod tests {
     use quickcheck_macros::quickcheck;
 
     use super::*;
-    use crate::registry::record::{Body, Kind, Record};
+    use crate::registry::record::{Body, Kind};
     use crate::registry::service::Service;
     use crate::registry::table::Limits;
     use crate::time::Time;
@@ -213,6 +241,8 @@ mod tests {
     #[quickcheck]
     fn no_message_does_harm(bytes: Vec<u8>) {
         let _ = read(&bytes);
-        let _ = read(&[&[NOTICES], &bytes[..]].concat());
+        for kind in [NOTICES, STATUS, CALLBACK] {
+            let _ = read(&[&[kind], &bytes[..]].concat());
+        }
     }
 }

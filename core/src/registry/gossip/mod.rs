@@ -5,4 +5,6 @@ pub(crate) mod fetches;
 pub(crate) mod held_back;
 pub(crate) mod merge;
 pub(crate) mod messages;
+pub(crate) mod overdue;
 pub(crate) mod spread;
+mod status;

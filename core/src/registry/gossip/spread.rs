@@ -2,17 +2,21 @@
 //! it can be fetched.
 
 use alloc::boxed::Box;
+use alloc::vec::Vec;
 use core::net::SocketAddr;
 
+use bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::batches::is_batchable;
-use super::messages::{self, BATCH, Item, Notice, SUBMISSION, UPDATES};
+use super::messages::{self, BATCH, HEADER_LEN, Item, Notice, SUBMISSION, UPDATES};
+use super::status;
 use crate::context::Context;
 use crate::error::Refusal;
 use crate::event::Event;
 use crate::input::StreamId;
 use crate::registry::anti_entropy::sync::plan_sync;
+use crate::registry::check::Health;
 use crate::registry::record::{Key, Record, Update};
 use crate::registry::service::Text;
 use crate::registry::state::Registry;
@@ -20,6 +24,7 @@ use crate::registry::sync_session::SyncSession;
 use crate::registry::table::MergeResult;
 use crate::swim::Swim;
 use crate::swim::joining::streams::Purpose;
+use crate::swim::spreading::broadcast::ChangeSource;
 use crate::swim::spreading::rings::id_of_message;
 use crate::swim::table::member::Status;
 use crate::trace::Decision;
@@ -36,13 +41,11 @@ impl Registry {
         if let Some(orphans) = &mut self.orphans {
             orphans.follow(self.table.records());
         }
-        let updates = self.take_outbox();
-        updates.iter().for_each(|update| cx.trace(|| written(update)));
-        if !updates.is_empty() && !self.submit(cx, swim, &updates) {
-            // Earlier changes leave first.
-            self.flush_batches(cx, swim);
-            updates.iter().for_each(|update| self.broadcast(cx, swim, update, true));
+        if !self.own.outbox.is_empty() {
+            self.send_outbox(cx, swim);
         }
+        self.push_if_udp_is_blocked(cx, swim);
+        self.refill(cx);
         if swim.rings.take_overflow() {
             self.plan_pushes(cx, swim);
         }
@@ -53,6 +56,27 @@ impl Registry {
             self.broadcast_latest(cx, swim, keys);
         }
         self.send_results(cx, swim);
+    }
+
+    fn send_outbox(&mut self, cx: &mut Context, swim: &mut Swim) {
+        // A status must not wait until its output has been fetched.
+        let is_large =
+            |it: &&Record| HEADER_LEN + Update::Put((*it).clone()).encoded_len() > swim.message_max(cx);
+        let large = self.own.long_results.iter().filter(is_large);
+        let previews: Vec<Update> =
+            large.filter_map(|it| status::preview(self.table.seed(), it)).map(Update::Put).collect();
+        let is_urgent = self.own.has_new_failure;
+        let mut updates = self.take_outbox();
+        if !previews.is_empty() {
+            updates.extend(previews);
+            updates.sort_by_key(Update::stamp);
+        }
+        updates.iter().for_each(|update| cx.trace(|| written(update)));
+        if is_urgent || !self.submit(cx, swim, &updates) {
+            // Earlier changes leave first.
+            self.flush_batches(cx, swim);
+            updates.iter().for_each(|update| self.broadcast(cx, swim, update, true));
+        }
     }
 
     /// Gossips the current versions of these records, as their originator.
@@ -80,16 +104,38 @@ impl Registry {
         if swim.others_with_registry() == 0 || swim.own_name.is_in_doubt() {
             return;
         }
-        let max = swim.message_max(cx);
-        let mut bytes = swim.packets.encode(|out| messages::encode_update(update, out));
+        let (max, topic) = (swim.message_max(cx), update.key().topic(self.table.seed()));
+        let bytes = swim.packets.encode(|out| messages::encode_update(update, out));
         // A notice names the member that sends it; the update is the same.
         let id = id_of_message(&bytes);
-        if bytes.len() > max {
-            let (me, size) = (swim.me.clone(), bytes.len());
-            bytes = swim.packets.encode(|out| messages::encode_notice(&me, update, size, out));
+        // What the first sync brings is old to everyone else.
+        let source = match (first, self.sync.is_catching_up()) {
+            (true, _) => ChangeSource::ThisNode,
+            (false, false) => ChangeSource::Peer,
+            (false, true) => ChangeSource::FirstSync,
+        };
+        let mut spread = |swim: &mut Swim, topic, id, bytes: Bytes| {
+            bytes.len() <= max && swim.spread_change(cx, topic, id, bytes, source) == 0
+        };
+        let mut is_spread = true;
+        if bytes.len() <= max {
+            is_spread = spread(swim, topic, id, bytes);
+        } else {
+            if let Update::Put(record) = update
+                && status::can_describe(record)
+            {
+                let status = swim.packets.encode(|out| messages::encode_status(record, out));
+                is_spread = spread(swim, topic, id_of_message(&status), status);
+            }
+            if !self.table.lacks_output(update.key()) {
+                let notice = swim
+                    .packets
+                    .encode(|out| messages::encode_notice(&self.own.me, update, bytes.len(), out));
+                // It has its own topic, so that it does not replace the status in the queue.
+                is_spread &= spread(swim, !topic, id, notice);
+            }
         }
-        let topic = update.key().topic(self.table.seed());
-        if bytes.len() > max || swim.spread_change(cx, topic, id, bytes, first) > 0 {
+        if !is_spread {
             // Some members will miss this update, or one that it displaced.
             self.plan_pushes(cx, swim);
         }
@@ -120,6 +166,11 @@ impl Registry {
                     }
                 }
                 Item::Notice(notice) => self.on_notice(cx, swim, notice),
+                Item::Callback(peer) => {
+                    if peer != swim.me && swim.members.get(&peer).is_some_and(|it| it.marked()) {
+                        self.fallback.add_peer(cx, peer);
+                    }
+                }
             }
         }
         self.fetch(cx, swim);
@@ -171,18 +222,22 @@ impl Registry {
             }
             _ => {}
         }
+        if let MergeResult::Applied(_) = merged {
+            self.awaited.on_applied(cx.now, update);
+        }
         self.fetches.arrived(update.key(), update.stamp());
         merged
     }
 
     /// A member advertises a record that is too large to gossip.
     fn on_notice(&mut self, cx: &mut Context, swim: &Swim, notice: Notice) {
-        let known = self.table.latest(&notice.key).is_some_and(|latest| latest.stamp() >= notice.stamp);
+        let known = !self.table.lacks(&notice.key, notice.stamp);
         let of_others = notice.key.owner != swim.me && notice.holder != swim.me;
         let holder = swim.members.get(&notice.holder);
         if known || !of_others || !holder.is_some_and(|member| member.marked()) {
             return;
         }
+        self.awaited.add(cx, notice.clone());
         if !is_member(swim, &notice.key.owner) || !self.fetches.add(notice) {
             plan_sync(cx);
         }
@@ -247,8 +302,8 @@ impl Registry {
                     }
                     if is_aged {
                         has_aged = true;
-                    } else if session.applied <= forwarded_max
-                        && !self.batches.expect_synced(cx, swim, update)
+                    } else if is_new_failure(old.as_ref(), update)
+                        || session.applied <= forwarded_max && !self.batches.expect_synced(cx, swim, update)
                         || is_restart(old.as_ref(), update)
                     {
                         self.broadcast(cx, swim, update, false);
@@ -328,6 +383,14 @@ impl Registry {
 fn is_restart(old: Option<&Record>, update: &Update) -> bool {
     let (Some(old), Update::Put(new)) = (old, update) else { return false };
     new.node().is_some() && !new.key().is_external() && old.stamp().generation < new.stamp().generation
+}
+
+/// Whether an update makes a known check, instance or node less healthy.
+fn is_new_failure(old: Option<&Record>, update: &Update) -> bool {
+    let (Some(old), Update::Put(new)) = (old, update) else { return false };
+    let health =
+        |it: &Record| it.check().map(|check| check.status).or(it.stamp().health()).unwrap_or(Health::Passing);
+    health(new) > health(old)
 }
 
 fn is_held_back(swim: &Swim, owner: &str) -> bool {

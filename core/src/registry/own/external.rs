@@ -10,7 +10,7 @@ use crate::registry::command::{Erase, Erased, RegistryError, Write};
 use crate::registry::encoding::RECORD_MAX;
 use crate::registry::limits::fits;
 use crate::registry::node::NodeInfo;
-use crate::registry::record::{Body, Key, Kind, Record, Update};
+use crate::registry::record::{Body, Key, Kind, Record};
 use crate::registry::service::{Service, Text};
 use crate::registry::table::Table;
 
@@ -74,8 +74,7 @@ impl LocalRecords {
             // An instance keeps its age, which decides elections.
             let (key, body, time) = (key_of(record), record.body().clone(), record.registered_at());
             self.unsaved.insert(key.clone());
-            let copy = Record::with_registration_time(table.seed(), key, self.next_stamp(), body, time);
-            self.put(cx, table, Update::Put(copy));
+            self.put_record(cx, table, key, body, time);
         }
         self.write(cx, table, claim, Body::Node(info.adopted().into()));
         Ok(())

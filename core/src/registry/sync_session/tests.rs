@@ -209,10 +209,14 @@ fn refused_records_are_resent_only_when_there_is_room() {
         receive(&mut complete, service(1, &refused, 2));
         assert_eq!([1, 0].map(|_| synchronise(&mut complete, &mut full).count), [1, 0]);
 
-        // A deletion makes room for the first of the ten to arrive.
-        let held = full.records().nth(0).unwrap().key().id.clone();
-        for table in [&mut complete, &mut full] {
-            receive(table, deleted(&held, 2));
+        // One deletion is not worth sending all ten again.
+        for deletions in 1..=10 {
+            assert_eq!(full.digest(), complete.digest());
+            let held = full.records().nth(0).unwrap().key().id.clone();
+            for table in [&mut complete, &mut full] {
+                receive(table, deleted(&held, 2));
+            }
+            assert_eq!(full.take_dropped_if_room().is_some(), deletions == 10);
         }
         assert_ne!(full.digest(), complete.digest());
         assert_eq!([1, 0].map(|_| synchronise(&mut complete, &mut full).count), [10, 0]);

@@ -6,6 +6,7 @@ use std::vec::Vec;
 use quickcheck_macros::quickcheck;
 
 use super::*;
+use crate::registry::check::{Check, Health};
 use crate::registry::record::Body;
 use crate::registry::service::Service;
 
@@ -153,11 +154,6 @@ fn what_is_kept_of_all_records_follows_every_change(updates: Vec<(u8, u8, bool)>
     }
     let mut rebuilt = Sketch::new(SHARED_KEY.into());
     rebuilt.grow(SYMBOLS_CACHED, table.records.iter().map(Record::digest).chain(table.refused()));
-    let symbols = |sketch: Sketch| {
-        let mut bytes = vec![];
-        sketch.encode(0..SYMBOLS_CACHED, &mut bytes);
-        bytes
-    };
     assert_eq!(symbols(table.sketch(SHARED_KEY)), symbols(rebuilt));
     assert_eq!(table.bytes(), table.records.iter().map(Record::bytes).sum::<usize>());
 }
@@ -203,4 +199,55 @@ fn order_does_not_matter(updates: Vec<(u8, u8, u8, bool)>, order: Vec<usize>) ->
         table
     };
     settle(&updates).records() == settle(&shuffled).records()
+}
+
+/// The owners are older releases, so only the checks themselves tell an instance's health.
+#[quickcheck]
+fn a_full_table_holds_no_instance_without_the_current_status_of_its_checks(
+    steps: Vec<(u8, u8, u8)>,
+    limit: u8,
+) {
+    let limits = Limits {
+        records: 6 + usize::from(limit % 32),
+        bytes: 1000 + 30 * usize::from(limit),
+        tombstones: 100,
+    };
+    let (mut full, mut roomy) =
+        (Table::new(SEED, limits), Table::new(SEED, Limits { records: 1000, bytes: 1 << 20, ..limits }));
+    full.sketch(SHARED_KEY);
+    for (version, (step, id, size)) in (1..).zip(steps) {
+        let (owner, id) = (["a", "a", "b"][usize::from(id % 3)], std::format!("{}", id / 3 % 8));
+        let check = |service_id: &str| {
+            let (status, output) =
+                (Health::from_u8(size % 3).unwrap(), "o".repeat(4 * usize::from(size)).into());
+            let check = Check { status, output, service_id: service_id.into(), ..Check::default() };
+            let key = key(owner, Kind::Check, &std::format!("{service_id}/{}", size % 2));
+            Update::Put(Record::of(SEED, key, Stamp { generation: 1, version }, Body::Check(check.into())))
+        };
+        let update = match step % 8 {
+            0 => deleted(owner, &id, 1, version),
+            1 => check(""),
+            2..5 => check(&id),
+            _ => service(owner, &id, 1, version),
+        };
+        full.merge(update.clone(), LATER);
+        roomy.merge(update, LATER);
+        assert!(full.bytes() <= limits.bytes && full.records().len() <= limits.records);
+        assert_eq!(full.digest(), roomy.digest(), "nothing is fetched again");
+        for instance in full.records().iter().map(Record::key).filter(|key| key.kind == Kind::Service) {
+            let applies =
+                |it: &&Record| it.subject().is_some_and(|key| key == *instance || key == instance.of_node());
+            for check in roomy.records().iter().filter(applies) {
+                let status = |it: &Record| it.check().map(|check| check.status);
+                assert_eq!(full.get(check.key()).and_then(status), status(check));
+            }
+        }
+    }
+    assert_eq!(symbols(full.sketch(SHARED_KEY)), symbols(roomy.sketch(SHARED_KEY)));
+}
+
+fn symbols(sketch: Sketch) -> Vec<u8> {
+    let mut bytes = vec![];
+    sketch.encode(0..SYMBOLS_CACHED, &mut bytes);
+    bytes
 }

@@ -12,12 +12,12 @@ use smallvec::SmallVec;
 use crate::context::Context;
 use crate::error::Refusal;
 use crate::evidence::StreamTrial;
-use crate::swim::Swim;
 use crate::swim::detection::probe_state::{FORWARDS_MAX, ForwardedPing, Probe, RoundTrip};
 use crate::swim::detection::restart::is_restarting;
 use crate::swim::table::claim::Accusation;
 use crate::swim::table::member::{Incarnation, Member, State};
 use crate::swim::table::members::Name;
+use crate::swim::{Notice, Swim};
 use crate::timers::{Key, Tick};
 use crate::trace::{Decision, ProbeResult};
 use crate::trouble_log::ProbeOutcome;
@@ -194,6 +194,7 @@ impl Swim {
         let Some(probe) = self.probing.current.take() else { return };
         if probe.acked_by_stream {
             cx.metrics.probes_by_stream += 1;
+            self.notices.push(Notice::UdpFailed(probe.target.name.clone()));
             cx.trouble_log.probed(cx.now, &probe.target.name, ProbeOutcome::ByStream);
             self.awareness.on_success(cx);
             return self.probe_ended(cx, probe, ProbeResult::AckedByStream);

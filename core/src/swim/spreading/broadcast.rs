@@ -17,6 +17,15 @@ use crate::trace::Cause;
 /// A confirmation that ends a suspicion within this time is sent at once.
 const SOON: Duration = Duration::from_secs(2);
 
+/// Where this node has a registry change from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ChangeSource {
+    ThisNode,
+    /// Digests advertise the change even if it came over TCP, since it may not get through in a datagram at all.
+    Peer,
+    FirstSync,
+}
+
 impl Swim {
     /// Number of queued updates of a class.
     pub(crate) fn waiting(&self, class: Class) -> usize {
@@ -170,8 +179,9 @@ impl Swim {
         topic: u64,
         id: Id,
         bytes: Bytes,
-        is_origin: bool,
+        source: ChangeSource,
     ) -> usize {
+        let is_origin = source == ChangeSource::ThisNode;
         let mut dropped_on_rings = 0;
         if cx.config.gossip.rings {
             let (class, topic, priority) = (Class::Registry, Some(topic), Priority::Immediate);
@@ -187,6 +197,9 @@ impl Swim {
                 depth_max,
             };
             dropped_on_rings = self.rings.add(cx, &update, None);
+            if source == ChangeSource::Peer && !matches!(cx.cause, Cause::Packet(_)) {
+                self.rings.advertise(cx, id);
+            }
         }
         let dropped = if self.retire_queue(cx) { 0 } else { self.gossip.push_change(cx, topic, bytes) };
         let dropped = dropped.max(dropped_on_rings);

@@ -7,7 +7,7 @@
 //! | `gossip/` | the broadcast queues of random gossip, as in memberlist |
 //! | `retransmit_limit.rs` | how often random gossip sends a broadcast |
 
-mod broadcast;
+pub(crate) mod broadcast;
 pub(crate) mod gossip;
 pub(crate) mod retransmit_limit;
 pub(crate) mod rings;

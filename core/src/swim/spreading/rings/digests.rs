@@ -14,9 +14,9 @@ use super::recent::Id;
 use super::round::{PACKETS_MAX, UPDATE_OVERHEAD, packed};
 use crate::context::Context;
 use crate::error::Refusal;
-use crate::swim::Swim;
 use crate::swim::spreading::gossip::Class;
 use crate::swim::table::member::Identity;
+use crate::swim::{Notice, Swim};
 use crate::wire::digest::{self, Digest, ID_LEN};
 use crate::wire::limits::{COMPOUND_PART_OVERHEAD, CRC_OVERHEAD};
 use crate::wire::member::CRC_SINCE;
@@ -148,6 +148,7 @@ impl Swim {
                 self.request_updates(cx, &member, &missing);
             }
         }
+        self.notices.extend(state.missing.failing_source.take().map(Notice::RepairFailed));
     }
 
     /// Sends a member the updates that it requests.

@@ -6,7 +6,7 @@ use core::time::Duration;
 
 use smallvec::{SmallVec, smallvec};
 
-use super::recent::{Id, is_death};
+use super::recent::{Id, is_death, is_message};
 use crate::swim::table::members::Name;
 use crate::time::Time;
 
@@ -14,6 +14,10 @@ use crate::time::Time;
 pub(crate) const MISSING_MAX: usize = 4096;
 /// Limit of requests per update.
 const TRIES: u32 = 8;
+/// Limit of retries per update, however often new sources or other responses renew its tries.
+const RETRIES_MAX: u8 = 64;
+/// A path that has lost this many responses in a row probably cannot carry them.
+const LOSSES_MAX: u8 = 4;
 /// First retry interval, unless the source is further away; it doubles from the third try on.
 const AGAIN: Duration = Duration::from_millis(15);
 /// Delay before an advertised death is requested.
@@ -46,6 +50,8 @@ struct MissingUpdate {
     /// Until then the reply to that request may be under way.
     awaited: Time,
     tries: u32,
+    /// Unlike `tries`, this is never reset.
+    retries: u8,
     next: Time,
 }
 
@@ -77,11 +83,19 @@ pub(super) struct MissingUpdates {
     gives: Option<Name>,
     /// There was no room to request an update.
     pub(super) has_overflowed: bool,
+    /// The source of a message whose repair keeps failing.
+    pub(super) failing_source: Option<Name>,
 }
 
 impl MissingUpdates {
     pub(super) const fn new() -> Self {
-        MissingUpdates { missing: BTreeMap::new(), next: Time::MAX, gives: None, has_overflowed: false }
+        MissingUpdates {
+            missing: BTreeMap::new(),
+            next: Time::MAX,
+            gives: None,
+            has_overflowed: false,
+            failing_source: None,
+        }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -115,7 +129,7 @@ impl MissingUpdates {
             (Some(from.name.clone()), awaited.max(now + AGAIN))
         };
         let (sources, tries) = (smallvec![from.clone()], u32::from(requested.is_some()));
-        self.missing.insert(id, MissingUpdate { sources, requested, awaited, tries, next });
+        self.missing.insert(id, MissingUpdate { sources, requested, awaited, tries, retries: 0, next });
         self.next = self.next.min(next);
         tries > 0
     }
@@ -137,12 +151,17 @@ impl MissingUpdates {
                 update.tries = update.tries.min(1);
             }
         }
-        self.missing.retain(|_, update| update.next > now || update.tries < TRIES);
+        self.missing
+            .retain(|_, update| update.next > now || update.tries < TRIES && update.retries < RETRIES_MAX);
         let mut requested: BTreeMap<Name, Vec<Id>> = BTreeMap::new();
         for (id, update) in self.missing.iter_mut().filter(|(_, update)| update.next <= now) {
             update.next = now + AGAIN * 2u32.pow(update.tries.saturating_sub(1));
             update.tries += 1;
+            update.retries += 1;
             if let Some(name) = update.next_source(now) {
+                if is_message(*id) && [LOSSES_MAX, 2 * LOSSES_MAX - 1].contains(&update.retries) {
+                    self.failing_source = Some(name.clone());
+                }
                 requested.entry(name).or_default().push(*id);
             }
         }

@@ -216,6 +216,11 @@ impl Rings {
         dropped
     }
 
+    /// Includes a stored update in digests, although it did not come in a packet.
+    pub(crate) fn advertise(&mut self, cx: &Context, id: Id) {
+        self.state(cx).store.advertise(id);
+    }
+
     /// Records an update as known, without sending it.
     #[inline]
     pub(crate) fn mark_seen(&mut self, cx: &mut Context, id: Id) {

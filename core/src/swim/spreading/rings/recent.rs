@@ -74,6 +74,11 @@ pub(super) const fn is_death(id: Id) -> bool {
     id & KIND == DEAD
 }
 
+/// Whether an update is a message, such as a catalog change, and not a claim about a member.
+pub(super) const fn is_message(id: Id) -> bool {
+    id & KIND == MESSAGE
+}
+
 /// A stored update.
 #[derive(Clone, Debug)]
 pub(super) struct Entry {
@@ -86,6 +91,8 @@ pub(super) struct Entry {
     pub(super) origin: Origin,
     /// It waits for the next round.
     waits: bool,
+    /// Other members may still lack it.
+    is_news: bool,
     /// Number of digests that advertised it.
     advertised: u8,
 }
@@ -94,7 +101,7 @@ impl Entry {
     /// Whether digests advertise it. Updates from a push/pull are old to most members, and left to those that get them
     /// by gossip. Deaths spread only by digest.
     fn is_advertised(&self, id: Id) -> bool {
-        !self.bytes.is_empty() && (self.origin.from.is_some() || self.origin.first || is_death(id))
+        !self.bytes.is_empty() && (self.is_news || is_death(id))
     }
 
     pub(super) fn age(&self, now: Time) -> Age {
@@ -185,7 +192,8 @@ impl RecentUpdates {
         let bytes = update.bytes.clone();
         let len = bytes.len();
         let waits = update.priority.is_gossiped();
-        let entry = Entry { class, bytes, topic, learned: now, origin, waits, advertised: 0 };
+        let is_news = origin.from.is_some() || origin.first;
+        let entry = Entry { class, bytes, topic, learned: now, origin, waits, is_news, advertised: 0 };
         if self.entries.len() > STORED_MAX / 2 && self.entries.len() == self.entries.capacity() {
             self.rebuild_entries();
         }
@@ -236,6 +244,12 @@ impl RecentUpdates {
             if self.order.len() > STORED_MAX {
                 self.drop_oldest();
             }
+        }
+    }
+
+    pub(super) fn advertise(&mut self, id: Id) {
+        if let Some(entry) = self.entries.get_mut(&id) {
+            entry.is_news = true;
         }
     }
 

@@ -67,10 +67,11 @@ impl Swim {
         self.message_max(cx).saturating_sub(BATCH_OVERHEAD + self.me.len())
     }
 
-    pub(crate) fn send_to_root(&mut self, cx: &mut Context, root: &Identity, message: &[u8]) {
+    /// Sends one registry message, which is not forwarded on the rings.
+    pub(crate) fn send_to_member(&mut self, cx: &mut Context, to: &Identity, message: &[u8]) {
         self.packets.begin().push(message);
         cx.metrics.gossip_packets += 1;
-        self.finish_ring_packet(cx, root);
+        self.finish_ring_packet(cx, to);
     }
 
     /// Sends `message` to this node's children. Members that miss it can request `stored` by its ID.

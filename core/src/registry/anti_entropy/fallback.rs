@@ -1,0 +1,200 @@
+//! Starts comparisons over TCP when gossip keeps failing (`core/docs/registry.md#when-gossip-fails`).
+//!
+//! These sessions run beside the ordinary one, because a silent peer would hold that up for a whole stream timeout. Whatever
+//! triggers them, a member opens at most one per [`gap`].
+
+use alloc::collections::{BTreeMap, VecDeque};
+use core::time::Duration;
+
+use crate::context::Context;
+use crate::input::StreamId;
+use crate::registry::gossip::messages;
+use crate::registry::service::Text;
+use crate::registry::state::Registry;
+use crate::registry::sync_session::SyncSession;
+use crate::registry::table::SHARED_KEY;
+use crate::swim::Swim;
+use crate::swim::joining::streams::Purpose;
+use crate::time::Time;
+use crate::timers::Key;
+use crate::trie::Record as _;
+
+/// Maximum number of peers that wait for a session. The latest are kept, because they have the earlier changes too.
+pub(in crate::registry) const PEERS_MAX: usize = 3;
+/// Maximum number of concurrent sessions. Beyond it, the one that has been silent for longest is closed.
+const SESSIONS_MAX: usize = 8;
+/// Number of other peers to try when a peer does not respond.
+const RETRIES: u8 = 4;
+/// Number of sessions with which a member without UDP passes on a change.
+const PUSHES: u8 = 4;
+/// Such a member looks for changes after this many gaps.
+const POLL_GAPS: u32 = 3;
+/// UDP counts as blocked for this many probe intervals after a probe that only TCP answered,
+const BLOCKED_PROBES: u32 = 10;
+/// or until this many probes in a row have been answered in time.
+const ACKS_MIN: u8 = 3;
+/// Number of probes that only TCP answered, from which packet loss is an unlikely cause.
+const STREAK_MIN: u8 = 3;
+/// Number of member records per probe interval that a member without UDP may fetch with push/pulls.
+const MEMBERS_PER_INTERVAL: usize = 64;
+
+/// Minimum time between two sessions: 250 ms in the LAN profile.
+pub(in crate::registry) fn gap(cx: &Context) -> Duration {
+    (cx.config.gossip.interval * 5 / 4).max(Duration::from_millis(100))
+}
+
+#[derive(Clone, Debug, Default)]
+pub(in crate::registry) struct Fallback {
+    /// Peers that have changes for this node, or need its changes.
+    peers: VecDeque<Text>,
+    /// Number of sessions to open with random peers.
+    random: u8,
+    retries: u8,
+    /// The open sessions, and when each began.
+    sessions: BTreeMap<StreamId, Time>,
+    /// The latest session, until it has completed or has had one gap to get a response.
+    latest: Option<(StreamId, Text)>,
+    last_dial: Time,
+    blocked_until: Time,
+    /// Number of probes that only TCP has answered since UDP last worked.
+    streak: u8,
+    /// The digest of the records when they were last passed on.
+    pushed: u64,
+    next_push_pull: Time,
+    /// Since when this node may have missed changes, without a complete comparison.
+    pub(in crate::registry) behind_since: Option<Time>,
+}
+
+impl Fallback {
+    fn is_blocked(&self, cx: &Context, swim: &Swim) -> bool {
+        cx.now < self.blocked_until && swim.probing.history.timely_acks < ACKS_MIN
+    }
+
+    pub(in crate::registry) fn is_tcp_only(&self, cx: &Context, swim: &Swim) -> bool {
+        self.is_blocked(cx, swim) && self.streak >= STREAK_MIN
+    }
+
+    /// Queues a session with this peer.
+    pub(in crate::registry) fn add_peer(&mut self, cx: &mut Context, peer: Text) {
+        if !self.peers.contains(&peer) {
+            if self.peers.len() == PEERS_MAX {
+                self.peers.pop_front();
+            }
+            self.peers.push_back(peer);
+        }
+        self.schedule(cx, 1);
+    }
+
+    fn schedule(&self, cx: &mut Context, gaps: u32) {
+        cx.timers.set_unless_earlier(Key::Fallback, cx.now.max(self.last_dial + gap(cx) * gaps));
+    }
+
+    /// Any session has completed.
+    pub(super) fn on_completed(&mut self, id: StreamId, session: &SyncSession) {
+        self.latest.take_if(|(latest, _)| *latest == id);
+        if session.is_comparison() {
+            self.behind_since = None;
+        }
+    }
+}
+
+impl Registry {
+    /// Compares records with a peer whose changes do not arrive by gossip, or with others if it does not respond.
+    pub(crate) fn catch_up_with(&mut self, cx: &mut Context, peer: Text) {
+        self.fallback.retries = RETRIES;
+        self.fallback.add_peer(cx, peer);
+    }
+
+    /// A peer has advertised an update, but its responses to the requests for it keep getting lost.
+    pub(crate) fn on_repair_failed(&mut self, cx: &mut Context, swim: &Swim, peer: Text) {
+        if swim.members.get(&peer).is_some_and(|it| it.marked()) {
+            self.fallback.behind_since.get_or_insert(cx.now);
+            self.catch_up_with(cx, peer);
+        }
+    }
+
+    /// A peer has answered a probe over TCP, but neither directly nor indirectly over UDP.
+    pub(crate) fn on_udp_failed(&mut self, cx: &mut Context, swim: &mut Swim, peer: Text) {
+        let (fallback, interval) = (&mut self.fallback, cx.config.probe.interval);
+        fallback.streak = fallback.streak.saturating_add(1);
+        fallback.blocked_until = cx.now + interval.saturating_mul(BLOCKED_PROBES);
+        fallback.schedule(cx, 1);
+        // Joins and failures change lookups too, and only a push/pull carries them over TCP.
+        if fallback.streak >= STREAK_MIN
+            && fallback.next_push_pull <= cx.now
+            && cx.config.push_pull.interval.is_some()
+        {
+            let intervals = swim.members.known_len().div_ceil(MEMBERS_PER_INTERVAL).max(2);
+            fallback.next_push_pull = cx.now + interval.saturating_mul(intervals as u32);
+            swim.exchange(cx);
+        }
+        self.on_repair_failed(cx, swim, peer);
+    }
+
+    /// Passes on any change to the records, if this node's gossip may not arrive.
+    pub(in crate::registry) fn push_if_udp_is_blocked(&mut self, cx: &mut Context, swim: &Swim) {
+        let (fallback, digest) = (&mut self.fallback, self.table.records().digest());
+        if !fallback.is_blocked(cx, swim) {
+            (fallback.streak, fallback.blocked_until, fallback.pushed) = (0, Time::ZERO, digest);
+        } else if core::mem::replace(&mut fallback.pushed, digest) != digest {
+            (fallback.random, fallback.retries) = (PUSHES, RETRIES);
+            fallback.schedule(cx, 1);
+        }
+    }
+
+    /// Asks a peer to open a session, because firewalls often block connections in only one direction.
+    pub(in crate::registry) fn request_callback(&self, cx: &mut Context, swim: &mut Swim, peer: &str) {
+        if let Some(peer) = swim.members.get(peer).filter(|it| it.marked()).map(|it| it.identity.clone()) {
+            swim.send_to_member(cx, &peer, &messages::callback_request(&self.own.me));
+        }
+    }
+
+    pub(crate) fn on_fallback_due(&mut self, cx: &mut Context, swim: &mut Swim) {
+        if swim.leaving || swim.own_name.is_in_doubt() {
+            return;
+        }
+        if let Some((id, peer)) = self.fallback.latest.take()
+            && self.sync.sessions.get(&id).is_none_or(|session| session.peer.is_none())
+            && self.fallback.retries > 0
+        {
+            self.fallback.retries -= 1;
+            self.fallback.random = self.fallback.random.max(1);
+            self.request_callback(cx, swim, &peer);
+        }
+        let fallback = &mut self.fallback;
+        let is_blocked = fallback.is_blocked(cx, swim);
+        if is_blocked && cx.now.since(fallback.last_dial) >= gap(cx) * POLL_GAPS {
+            (fallback.random, fallback.retries) = (fallback.random.max(1), RETRIES);
+        }
+        if fallback.random > 0 || !fallback.peers.is_empty() {
+            (fallback.random, fallback.last_dial) = (fallback.random.saturating_sub(1), cx.now);
+            fallback.schedule(cx, 1);
+            self.dial_fallback(cx, swim);
+        } else if is_blocked {
+            fallback.schedule(cx, POLL_GAPS);
+        }
+    }
+
+    fn dial_fallback(&mut self, cx: &mut Context, swim: &mut Swim) {
+        let Registry { fallback, sync, table, .. } = self;
+        let named = fallback.peers.pop_front().and_then(|name| swim.members.get(&name));
+        let random = || swim.members.random_marked(&mut cx.rng, 1, |it| *it.name() != *swim.me).pop();
+        let Some(peer) = named.filter(|it| it.marked()).cloned().or_else(random) else { return };
+        fallback.sessions.retain(|id, _| sync.sessions.contains_key(id));
+        if fallback.sessions.len() >= SESSIONS_MAX {
+            let activity =
+                |(id, began): (&StreamId, &Time)| Some((sync.sessions.get(id)?.last_frame.max(*began), *id));
+            let quietest = fallback.sessions.iter().filter_map(activity).min();
+            // If all are making progress, another session would only slow them down.
+            let is_silent = |(at, _): &(Time, StreamId)| cx.now.since(*at) >= gap(cx) * SESSIONS_MAX as u32;
+            let Some((_, id)) = quietest.filter(is_silent) else { return };
+            sync.sessions.remove(&id);
+            swim.drop_stream(cx, id);
+        }
+        let Ok(id) = swim.dial(cx, peer.addr(), Purpose::Registry) else { return };
+        sync.sessions.insert(id, SyncSession::compare(table, SHARED_KEY));
+        fallback.sessions.insert(id, cx.now);
+        fallback.latest = Some((id, peer.identity.name.clone()));
+        cx.metrics.registry_syncs += 1;
+    }
+}
