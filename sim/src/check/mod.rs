@@ -6,7 +6,7 @@
 //! The M (membership), S (Serf features, such as user events and queries) and R (registry) invariants are checked at
 //! every event on a host. The L (liveness) invariants apply only while no fault is active and latency is low. L2, L5,
 //! L6, L8, L13 and R11 are checked after the last fault, once the cluster has converged. M17 is checked by `tidings-sim
-//! run --twice`.
+//! run --twice`. L15 to L20 are the exception: they apply only in runs with [lasting faults](crate::LastingFault).
 //!
 //! In the table, a *view* is a node's member list. The *spread bound* is the time allowed for an update to reach every
 //! member, by gossip plus one push/pull (a full state exchange between two nodes). `check/bounds.rs` computes this and
@@ -58,6 +58,12 @@
 //! | L12 retry pace | A seed search counts no more retries than intervals have passed, and jitter adds at most an eighth to each pause. |
 //! | L13 former members | Members with rings or a registry come to agree on who has failed or left, and on the tags of failed members. They therefore agree on the owner of every key. |
 //! | L14 leave is no failure | Without faults, a member whose leave has succeeded is not listed as failed, even if it left during its join. |
+//! | L15 failure arrives | While faults last, members with a path stop offering an instance within 3 s of a failed check. |
+//! | L16 change arrives | While faults last, registrations, recoveries and deregistrations arrive within 10 s where a path can carry them. |
+//! | L17 hung probe fails | An instance whose probes hang stops being offered, even if a client keeps registering it. |
+//! | L18 crash is noticed | While faults last, members with a path stop offering a crashed member's instances within 30 s. |
+//! | L19 bounded dials | While faults last, a member opens at most 150 TCP connections in 10 s. |
+//! | L20 something checked | In a run with lasting faults, a failure and a registration or recovery had to reach another member. |
 //! | R1 owner writes | A record is stored only as its owner wrote it, and dropped only if the owner deleted it or was forgotten. Another member may also delete a departed owner's claim to an external node, or a property whose TTL is over. |
 //! | R2 version order | A record's stored version never decreases, and no record is stored from a generation that its owner has declared void. |
 //! | R3 TTL not early | A TTL check does not expire until the TTL has passed since the last refresh, by the owner's clock. |
@@ -72,6 +78,9 @@
 //! | R12 leave keeps writes | When a leave succeeds, a peer has each of the member's properties and services. |
 //! | R13 restart reported | A member that knew another member's earlier run has reported the new generation once by the time it has the new node record, whatever the clocks say. |
 //! | R14 property TTL | An owner with a correct clock keeps a property that has more than a second left. Without faults, no member has a property 15 s after its TTL, however often members restart. |
+//! | R15 offered as published | A lookup returns an instance as passing or warning only if its owner has published that registration as at least that healthy, counting all its checks and its node's checks. |
+//! | R16 no false recovery | A member that has seen an instance's check fail offers the instance again only if it has recovered at its owner. |
+//! | R17 healthy stays offered | An instance that keeps passing at its owner does not vanish or turn unhealthy in lookups. Like R16, this applies until the owner fails or restarts. |
 //!
 //! A forged or corrupted packet exempts the members it names from the invariants that assume genuine messages
 //! (`check/tainted.rs`). The checkers do not parse logs. They observe inputs, outputs, the node's own trace, and

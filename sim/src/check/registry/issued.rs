@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use tidings_core::registry::record::{Key, Kind, Record, Stamp};
 
+use super::answers::Published;
 use crate::util::hash::FastMap;
 
 #[derive(Clone, Debug, Default)]
@@ -15,6 +16,7 @@ pub(super) struct Issued {
     floors: FastMap<Arc<str>, u64>,
     /// What members have deleted for other owners: expired properties, and departed owners' claims to external nodes.
     pub(super) revoked: BTreeSet<(Key, Stamp)>,
+    pub(super) published: Published,
 }
 
 impl Issued {

@@ -1,8 +1,9 @@
-//! R1 to R10: the hosts' records and catalogs.
+//! R1 to R10, and R15 to R17: the hosts' records and catalogs.
 //!
 //! Each agent is the only writer of its records, and tracks the TTLs of its checks itself. Other agents receive only
 //! the result.
 
+mod answers;
 mod duplicates;
 mod forwards;
 mod issued;
@@ -119,6 +120,11 @@ impl Registries {
             Observation::Output(Output::Event(Event::Deregistered { check, .. })) => {
                 self.hosts[cx.host].probed.on_removal(cx, check)
             }
+            Observation::Output(Output::Event(Event::CheckChanged { check, status, .. })) => {
+                self.issued.published.update(cx, host.node()?.registry());
+                self.issued.published.check_changed(cx, check, *status);
+                None
+            }
             Observation::Output(Output::Reply { token, result }) => {
                 self.hosts[cx.host].replied(*token, result.as_ref().err());
                 self.answered(world, cx, *token, result.is_ok())
@@ -154,6 +160,7 @@ impl Registries {
         let before = std::mem::take(&mut hosts[cx.host]);
         let seen = &mut hosts[cx.host];
         let view = node.registry();
+        issued.published.started(cx, view.clone());
         let own = view.records().iter().filter(|record| *record.key().owner == *cx.name);
         for record in own {
             // Either an earlier run wrote the record, or it is this run's initial record.
@@ -190,6 +197,7 @@ impl Registries {
         input: &Input<'_>,
         tainted: bool,
     ) -> Option<Violation> {
+        self.issued.published.update(cx, node.registry());
         let found =
             self.duplicates.verify(world, cx, node).or_else(|| self.obligations.verify(world, &self.issued));
         let seen = &mut self.hosts[cx.host];
@@ -263,6 +271,7 @@ impl Registries {
             }
             Decision::RecordWritten { key, stamp, digest } => {
                 self.issued.add(key, *stamp, *digest);
+                self.issued.published.update(cx, world.host(cx.host).node()?.registry());
                 let now = world.host(cx.host).node().and_then(|node| node.registry().get(key).cloned());
                 now.iter().for_each(|record| self.issued.raise(record));
                 let ttl = now.and_then(|record| record.ttl());
@@ -319,6 +328,7 @@ impl HostState {
             }
         }
         let found = self.held.forgotten(&scene).or_else(|| self.readers.changed(cx, node, &self.view));
+        let found = found.or_else(|| self.readers.check_answers(&scene));
         if found.is_some() {
             return found;
         }

@@ -1,5 +1,8 @@
 //! R7, and the catalog part of R6: what readers see, including their own writes.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use tidings_core::registry::catalog::Catalog;
 use tidings_core::registry::check::Health;
 use tidings_core::registry::command::{Erased, RegistryCommand};
@@ -7,7 +10,9 @@ use tidings_core::registry::record::{Kind, Record};
 use tidings_core::registry::{NODE_MAINTENANCE, RegistryView, SERVICE_MAINTENANCE};
 use tidings_core::{Node, Status};
 
+use super::answers::{AnswerScene, Answers};
 use super::issued::{key_of, of};
+use super::records::RecordScene;
 use crate::check::context::CheckContext;
 use crate::watch::Violation;
 
@@ -15,18 +20,23 @@ const READS: &str = "R7 reads see own writes";
 
 /// A host's catalog.
 #[derive(Clone, Debug)]
-pub(super) struct Readers(Catalog);
+pub(super) struct Readers {
+    catalog: Catalog,
+    /// The nodes that changed in the last update of the catalog.
+    changed: BTreeSet<Arc<str>>,
+    answers: Answers,
+}
 
 impl Default for Readers {
     fn default() -> Self {
-        Readers(Catalog::new(1))
+        Readers { catalog: Catalog::new(1), changed: BTreeSet::new(), answers: Answers::default() }
     }
 }
 
 impl Readers {
     /// Initializes the catalog.
     pub(super) fn follow(&mut self, node: &Node, view: &RegistryView) {
-        self.0.update(node.members(), view.records());
+        self.catalog.update(node.members(), view.records());
     }
 
     /// Checks the changes of the catalog.
@@ -36,8 +46,21 @@ impl Readers {
         node: &Node,
         view: &RegistryView,
     ) -> Option<Violation> {
-        let changes = self.0.update(node.members(), view.records());
-        changes.nodes.iter().find_map(|name| self.shown(cx, node, view, name))
+        self.changed = self.catalog.update(node.members(), view.records()).nodes;
+        self.changed.iter().find_map(|name| self.shown(cx, node, view, name))
+    }
+
+    /// Checks the answers that the last update changed.
+    pub(super) fn check_answers(&mut self, scene: &RecordScene<'_>) -> Option<Violation> {
+        scene.forgotten.iter().for_each(|name| self.answers.forget(name));
+        self.changed.iter().find_map(|name| {
+            let Some(node) = self.catalog.node(name).filter(|_| !scene.tainted) else {
+                self.answers.forget(name);
+                return None;
+            };
+            let (published, may_evict) = (&scene.issued.published, false);
+            self.answers.changed(&AnswerScene { cx: scene.cx, published, view: scene.view, may_evict }, node)
+        })
     }
 
     pub(super) fn shown(
@@ -49,7 +72,7 @@ impl Readers {
     ) -> Option<Violation> {
         let status = |of: &str| node.members().get(of).map_or(Status::None, tidings_core::Member::status);
         let wrong = |invariant: &str, what: String| cx.violation(invariant, name, what);
-        let Some(shown) = self.0.node(name) else {
+        let Some(shown) = self.catalog.node(name) else {
             // A member that has not left must be shown.
             let hidden = matches!(status(name), Status::None | Status::Left);
             return (!hidden).then(|| {
@@ -93,7 +116,7 @@ impl Readers {
         }
         let known = shown.services().find(|it| {
             let name = it.record().service().map_or("", |service| &*service.name);
-            !self.0.service(name).any(|found| found.shown.record() == it.record())
+            !self.catalog.service(name).any(|found| found.shown.record() == it.record())
         });
         known.map(|it| {
             wrong(
