@@ -66,7 +66,7 @@ const SIM: Rules = Rules {
         "paper report trace",
         "run",
         "script",
-        "actor history replies",
+        "actor history lasting replies",
         "check harness",
         "world",
         "traffic",

@@ -314,6 +314,7 @@ pub mod faults;
 pub mod federation;
 mod harness;
 pub mod history;
+mod lasting;
 mod machine;
 #[cfg(feature = "testing")]
 mod marks;
@@ -345,7 +346,8 @@ pub use crate::actor::ActorRider;
 pub use crate::check::Checks;
 pub use crate::digest::Digest;
 pub use crate::faults::{
-    Core, CrashPoint, Fate, Fault, FaultKind, ForgedMessage, Group, LinkPick, Pick, RestartMode, Shape,
+    Core, CrashPoint, Fate, Fault, FaultKind, ForgedMessage, Group, LastingFault, LinkPick, Pick,
+    RestartMode, Shape,
 };
 #[doc(hidden)]
 pub use crate::faults::{Lie, Moment, Return, Trouble};

@@ -18,6 +18,7 @@ use crate::harness::cluster::Cluster;
 use crate::harness::evidence::Log;
 use crate::harness::failure::panic_text;
 use crate::harness::plan::Plan;
+use crate::lasting;
 use crate::net::HostId;
 use crate::rider::Rider;
 use crate::script::Script;
@@ -258,6 +259,9 @@ pub fn stop_at(script: &Script, seed: u64, time: Time) -> (Cluster, Option<Viola
 /// Runs all phases: faults, healing, convergence, quiescence. Returns the time from the last fault, if any,
 /// to convergence.
 fn run_phases<R: Rider>(cluster: &mut Cluster<R>, script: &Script) -> Result<Option<Duration>, Violation> {
+    if let Some(setup) = script.lasting() {
+        return lasting::run(cluster, &setup, script.time, Err).map(|_| None);
+    }
     let apart = !script.converged && script.seeds > 1;
     let mut healed = Healed { core: None, tainted: script.has_lies(), apart, agreed: None };
     let (start, fault_over) = (cluster.now(), last_fault_over(script));

@@ -234,12 +234,13 @@ impl<R> Carrier<'_, R> {
         let Some(found) = self.traffic.connections.get_mut(connection) else { return };
         let (from, to) = (found.ends[side].host, found.ends[1 - side].host);
         let net = &self.traffic.net;
-        let is_open = net.passes(from, to, Transport::Stream);
+        let is_dialing = matches!(found.ends[side].unsent.front(), Some(Part::Open));
+        let is_open = net.passes(from, to, Transport::Stream) && !(is_dialing && net.drops_dials(from, to));
         let is_refused = if is_open { net.is_firewalled(from, to) } else { net.rejects };
         let rejects = is_refused && self.hosts[from].blocked == 0;
         let passes = is_open && net.held_by(from, to).is_none() && self.hosts[from].blocked == 0;
         let end = &mut found.ends[side];
-        if rejects && matches!(end.unsent.front(), Some(Part::Open)) {
+        if rejects && is_dialing {
             end.unsent.clear();
             let event = SimEvent::Segment { connection, side: 0, part: Box::new(Part::Refused) };
             return self.schedule.push(

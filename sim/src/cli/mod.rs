@@ -9,6 +9,7 @@ mod detect;
 mod explain;
 mod federation;
 mod junit;
+mod lasting;
 mod pages;
 mod paper;
 mod registry;

@@ -5,6 +5,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 
 use super::churn::Churn;
+use super::lasting::Lasting;
 use super::{Failure, print_line};
 use crate::registry::scenario::{Measured, Scenario, Story};
 
@@ -35,6 +36,8 @@ enum ScenarioArgs {
     },
     /// Replace instances at a steady rate, and measure the traffic and the delay.
     Churn(Churn),
+    /// Measure the slowest delay of a change under each fault that never heals. Ignores `--services`.
+    Lasting(Lasting),
     /// Partition the network, change instances on both sides, and then heal the partition.
     Partition {
         /// Number of hosts to cut off. Defaults to 100, or half the cluster if it has fewer than 200 hosts. Cutting off
@@ -68,6 +71,7 @@ impl Registry {
         let (members, services) = (self.members as usize, self.services as usize);
         let story = match self.story {
             ScenarioArgs::Churn(churn) => return churn.run(members, services, self.seed),
+            ScenarioArgs::Lasting(lasting) => return lasting.run(members, self.seed),
             ScenarioArgs::Spread { changes } => Story::Spread { changes: changes as usize },
             ScenarioArgs::Partition { hosts, lasts, changes } => {
                 Story::Partition { hosts: self.some_hosts(hosts)?, lasts, changes: changes as usize }

@@ -103,6 +103,7 @@ impl FaultKind {
             Self::Delay { .. } | Self::Rate { .. } | Self::Mtu { .. } => Group::Delay,
             Self::Block { .. }
             | Self::Reject { .. }
+            | Self::Lasting { .. }
             | Self::SlowStreams { .. }
             | Self::Clog { .. }
             | Self::SwizzleClog { .. }

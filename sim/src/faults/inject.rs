@@ -12,7 +12,7 @@ use tidings_core::{Command, StreamId, Time};
 
 use super::plan::{Faults, Planned, Undo};
 use super::sort::sort;
-use super::{FaultKind, LinkPick, Pick, Replacement};
+use super::{FaultKind, LastingFault, LinkPick, Pick, Replacement};
 use crate::machine::host::{Host, HostInput};
 use crate::net::condition::Change;
 use crate::net::stream::Part;
@@ -111,6 +111,17 @@ impl<R> Injector<'_, R> {
                 let links = links.of(self.hosts.len(), self.net, &mut self.faults.picks(self.number));
                 let firewall = self.net.impose(LinkFault::firewall(links, self.draw()));
                 self.planned().undo.push(Undo::Lift(firewall));
+            }
+            FaultKind::Lasting { kind: kind @ (LastingFault::NoTcpIn | LastingFault::NoTcpOut), members } => {
+                let links = kind.links(members.clone());
+                let links = links.of(self.hosts.len(), self.net, &mut self.faults.picks(self.number));
+                let firewall = self.net.impose(LinkFault::silent_firewall(links, self.draw()));
+                self.planned().undo.push(Undo::Lift(firewall));
+            }
+            FaultKind::Lasting { kind: LastingFault::HungProbes, members } => {
+                for host in self.pick(members) {
+                    self.hosts[host].probes_hang = true;
+                }
             }
             FaultKind::RestartAlone { members, retry } => self.start_restart_alone(members, *retry),
             FaultKind::ReuseAddress { members, after } => self.start_address_reuse(members, *after),

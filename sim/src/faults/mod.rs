@@ -24,7 +24,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-pub use self::core::{Core, Fate};
+pub use self::core::{Core, Fate, LastingFault};
 pub use self::crash_point::CrashPoint;
 #[doc(hidden)]
 pub use self::crash_point::Moment;
@@ -396,6 +396,15 @@ pub enum FaultKind {
         members: Pick,
         #[serde(default, skip_serializing_if = "is_default")]
         crash: bool,
+    },
+    /// A fault that never heals. `kind` selects the fault (default: random), and `members` defaults to all. A script with
+    /// such faults runs a built-in workload of services, and checks that lookups are right in time instead of waiting
+    /// for the cluster to recover (`sim/docs/scripts.md#lasting-faults`).
+    Lasting {
+        #[serde(default)]
+        kind: LastingFault,
+        #[serde(default)]
+        members: Pick,
     },
 }
 

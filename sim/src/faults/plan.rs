@@ -93,7 +93,12 @@ impl Faults {
     }
 
     /// Adds a fault; returns its number.
-    pub(crate) fn add(&mut self, fault: Fault) -> usize {
+    pub(crate) fn add(&mut self, mut fault: Fault) -> usize {
+        if let FaultKind::Lasting { kind, members } = &fault.what
+            && let Some(ordinary) = kind.ordinary(members.clone())
+        {
+            fault.what = ordinary;
+        }
         let taken: Vec<u64> = self.planned.iter().map(|other| other.stream).collect();
         let usual = || streams::own(streams::usual(&fault.what, fault.at), &taken);
         let stream = fault.stream.unwrap_or_else(usual);

@@ -34,6 +34,7 @@ impl FaultKind {
             | Self::PowerLoss { members, .. }
             | Self::RestartAlone { members, .. }
             | Self::Replace { members, .. }
+            | Self::Lasting { members, .. }
             | Self::ReuseAddress { members, .. }
             | Self::Freeze { members }
             | Self::FreezeAt { members, .. }

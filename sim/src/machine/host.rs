@@ -205,6 +205,8 @@ pub struct Host<R = ()> {
     pub(crate) ill: BTreeSet<String>,
     /// Health probes started across restarts: the RNG index of the next one.
     pub(crate) probes: u64,
+    /// No health probe completes.
+    pub(crate) probes_hang: bool,
     /// Datagrams dropped because the socket's buffer was full.
     pub(crate) overflowed: u64,
     /// The last time a fault that froze, blocked or slowed the process ended.
@@ -248,6 +250,7 @@ impl<R> Host<R> {
             replies: HashMap::new(),
             ill: BTreeSet::new(),
             probes: 0,
+            probes_hang: false,
             overflowed: 0,
             eased: None,
             clock_wrong_until: None,

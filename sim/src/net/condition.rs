@@ -145,6 +145,8 @@ pub struct LinkFault {
     change: Change,
     /// New connections on these links are refused.
     rejects: bool,
+    /// Attempts to connect over these links get no response.
+    drops_dials: bool,
     draw: SeededRng,
     /// Number of datagrams seen so far: from the protocol (index 0) and from applications (index 1).
     seen: [u64; 2],
@@ -166,7 +168,16 @@ impl LinkFault {
     #[must_use]
     pub fn new(links: Links, change: Change, draw: SeededRng) -> Self {
         let (bursts, busy_until) = (BTreeSet::new(), BTreeMap::new());
-        LinkFault { links, change, rejects: false, draw, seen: [0; 2], bursts, busy_until }
+        LinkFault {
+            links,
+            change,
+            rejects: false,
+            drops_dials: false,
+            draw,
+            seen: [0; 2],
+            bursts,
+            busy_until,
+        }
     }
 
     /// A firewall that refuses new connections on these links, and lets everything else pass.
@@ -175,6 +186,15 @@ impl LinkFault {
             rejects: true,
             ..Self::new(links, Change::Block { datagrams: false, streams: false }, draw)
         }
+    }
+
+    /// Like [`firewall`](Self::firewall), but new connections time out.
+    pub(crate) fn silent_firewall(links: Links, draw: SeededRng) -> Self {
+        LinkFault { rejects: false, drops_dials: true, ..Self::firewall(links, draw) }
+    }
+
+    pub(super) fn drops_dials(&self, from: HostId, to: HostId) -> bool {
+        self.drops_dials && from != to && self.links.contain(from, to)
     }
 
     pub(super) fn rejects(&self, from: HostId, to: HostId) -> bool {

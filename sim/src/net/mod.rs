@@ -220,6 +220,12 @@ impl Net {
         !self.is_spared(from, to) && self.conditions.iter().any(|(_, condition)| condition.rejects(from, to))
     }
 
+    /// Whether a firewall silently drops new connections from one host to another now.
+    pub(crate) fn drops_dials(&self, from: HostId, to: HostId) -> bool {
+        !self.is_spared(from, to)
+            && self.conditions.iter().any(|(_, condition)| condition.drops_dials(from, to))
+    }
+
     /// Returns the ID of the fault that is holding back packets on a link, if any. Such a fault queues packets until it
     /// ends. `from` is the sending host, and `to` is the receiving host.
     #[must_use]

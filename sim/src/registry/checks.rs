@@ -37,5 +37,6 @@ pub(crate) fn probe<R>(
     let ill = fails || host.ill.contains(&*spec.service_id);
     let (status, output) =
         if ill { (Health::Critical, "it does not answer") } else { (Health::Passing, "it answers") };
-    (!lost).then(|| (after, HostInput::CheckResult { id, status, output: output.into() }))
+    (!lost && !host.probes_hang)
+        .then(|| (after, HostInput::CheckResult { id, status, output: output.into() }))
 }

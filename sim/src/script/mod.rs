@@ -5,6 +5,7 @@ mod edit;
 mod exclude;
 mod fault;
 pub(crate) mod federation;
+mod lasting;
 mod random;
 mod read;
 mod refused;

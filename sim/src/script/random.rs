@@ -52,6 +52,12 @@ impl Script {
     /// `seed` generates. You can save, edit and replay the copy.
     #[must_use]
     pub fn expand(&self, seed: u64) -> Script {
+        let mut script = self.expand_random(seed);
+        script.expand_lasting(seed);
+        script
+    }
+
+    fn expand_random(&self, seed: u64) -> Script {
         let mut script = self.clone();
         let Some(random) = script.random.take() else { return script };
         let draw = SeededRng::of(seed, Purpose::Script, 0);

@@ -6,6 +6,7 @@ use super::{Route, Script, Settings};
 use crate::check::Checks;
 use crate::harness::cluster::Cluster;
 use crate::harness::plan::Plan;
+use crate::lasting;
 use crate::net::Net;
 use crate::rider::Rider;
 use crate::rng::{Purpose, SeededRng};
@@ -29,7 +30,7 @@ impl Script {
     }
 
     /// A network with only the zone assignments, which is enough to resolve picks.
-    fn net_of(&self, seed: u64) -> Net {
+    pub(super) fn net_of(&self, seed: u64) -> Net {
         let mut net = Net::new(seed);
         net.zone_of = (0..self.members).map(|host| self.zone(host)).collect();
         net
@@ -80,6 +81,9 @@ impl Script {
                 }
             });
         }
+        if let Some(setup) = self.lasting() {
+            plan = plan.configure(|host, config| setup.configure(host, config));
+        }
         if let Some(latency) = &self.net.latency {
             plan = plan.latency(latency.clone());
         }
@@ -112,6 +116,9 @@ impl Script {
         let mut cluster = prepare(self.plan(seed)).start();
         if let Some(registry) = &self.registry {
             cluster.set_check_luck(registry.check_luck());
+        }
+        if let Some(setup) = self.lasting() {
+            lasting::prepare(&mut cluster, &setup);
         }
         cluster.watch_from_now(Checks::new());
         if !self.converged && self.seeds == 1 {

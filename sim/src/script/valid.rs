@@ -53,6 +53,7 @@ impl Script {
             share("registry.check_failures", registry.check_failures)?;
             share("registry.check_losses", registry.check_losses)?;
         }
+        self.validate_lasting()?;
         net(&self.net)?;
         let pickable = Pickable::of(self);
         pickable.all_in("core", &self.core)?;

@@ -1,0 +1,159 @@
+//! Lasting faults in scripts: their validation, and the random choices that a seed makes for them.
+
+use super::Script;
+use super::demand::{Checked, demand};
+use crate::faults::{Fault, FaultKind, LastingFault, Pick};
+use crate::lasting::{Setup, WORK_MIN};
+use crate::rng::{Purpose, SeededRng};
+
+/// No other part of a script uses this RNG stream.
+const STREAM: u64 = 1;
+const MEMBERS_MIN: usize = 4;
+
+impl Script {
+    pub(crate) fn lasting(&self) -> Option<Setup> {
+        Setup::of(&self.fault, self.members)
+    }
+
+    /// Replaces random kinds and random hosts, because the members' settings depend on them.
+    pub(super) fn expand_lasting(&mut self, seed: u64) {
+        if self.lasting().is_none() || self.members < MEMBERS_MIN {
+            return;
+        }
+        let mut rng = SeededRng::of(seed, Purpose::Script, STREAM);
+        for mut fault in std::mem::take(&mut self.fault) {
+            let FaultKind::Lasting { kind, members } = &mut fault.what else { continue };
+            if *kind != LastingFault::Random {
+                if *members != Pick::All {
+                    *members = Pick::These(members.of(self.members, &self.net_of(seed), &mut rng));
+                }
+                self.fault.push(fault);
+                continue;
+            }
+            let mut drawn = Setup::draw(self.members, &mut rng);
+            if rng.chance(0.3) {
+                drawn.push((LastingFault::NoBatches, Pick::These(rng.choose(self.members, 1))));
+            }
+            if rng.chance(0.3) {
+                self.config.keys.get_or_insert(vec![1]);
+            }
+            for (kind, members) in drawn {
+                let what = FaultKind::Lasting { kind, members };
+                self.fault.push(Fault { at: fault.at, lasts: None, stream: None, what });
+            }
+        }
+        self.number_streams();
+    }
+
+    /// The deadlines account only for lasting faults, so nothing else may disturb the run.
+    pub(super) fn validate_lasting(&self) -> Checked {
+        let random = self.random.clone().unwrap_or_default();
+        let has_others = self.lasting().is_none()
+            || self.core.is_some()
+            || random.faults > 0
+            || random.core + random.accidents + random.replacements > 0.0;
+        for (number, fault) in self.fault.iter().enumerate() {
+            let FaultKind::Lasting { kind, members } = &fault.what else { continue };
+            let require = |holds, key: &str, why: &str| demand(holds, format!("fault.{number}.{key}"), why);
+            require(
+                !has_others,
+                "do.lasting",
+                "cannot be combined with other kinds of faults, or with `core`",
+            )?;
+            let has_registry = self.registry.as_ref().is_some_and(|it| it.members == Pick::All);
+            require(has_registry, "do.lasting", "requires a `[registry]` section for all members")?;
+            let is_cluster = self.converged
+                && self.known.is_none()
+                && random.members_min.unwrap_or(self.members) >= MEMBERS_MIN;
+            require(
+                is_cluster,
+                "do.lasting",
+                &format!("requires at least {MEMBERS_MIN} members that know each other"),
+            )?;
+            require(
+                *kind != LastingFault::Random || *members == Pick::All,
+                "do.lasting.members",
+                "requires a `kind`",
+            )?;
+            require(fault.lasts.is_none(), "for", "must be omitted, because a lasting fault never ends")?;
+            require(fault.at == self.fault[0].at, "at", "must be the same for all lasting faults")?;
+            require(
+                fault.at + WORK_MIN <= self.time,
+                "at",
+                &format!("must be at least {WORK_MIN:?} before `time`"),
+            )?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::lasting::{self, Change, Figures};
+    use crate::watch::Violation;
+
+    fn script(members: usize, kinds: &[&str]) -> String {
+        let faults =
+            kinds.iter().map(|it| format!("[[fault]]\nat = '25s'\ndo.lasting = {{ kind = '{it}' }}\n"));
+        format!("members = {members}\ntime = '45s'\n[registry]\n{}", faults.collect::<Vec<_>>().concat())
+    }
+
+    fn run(text: &str) -> Result<Figures, Violation> {
+        let script = Script::parse(text).unwrap();
+        lasting::run(&mut script.start(1), &script.lasting().unwrap(), script.time, Err)
+    }
+
+    #[test]
+    fn seeds_cover_every_fault_with_and_without_encryption() {
+        let script = Script::parse(&script(12, &["random"])).unwrap();
+        let mut seen = BTreeSet::new();
+        for seed in 0..200 {
+            let expanded = script.expand(seed);
+            assert_eq!(Script::parse(&expanded.to_text()).unwrap().expand(seed), expanded);
+            for fault in &expanded.fault {
+                let FaultKind::Lasting { kind, .. } = fault.what else { panic!("{fault:?}") };
+                seen.insert((kind as u8, expanded.config.keys.is_some()));
+            }
+        }
+        assert_eq!(seen.len(), 2 * LastingFault::NoBatches as usize);
+    }
+
+    #[test]
+    fn batches_are_in_use_when_the_faults_begin() {
+        for (kind, has_batches) in [("none", true), ("no-batches", false)] {
+            let figures = run(&script(10, &[kind])).unwrap();
+            assert_eq!(figures.has_batches, has_batches);
+            assert!(figures.slowest.contains_key(&Change::Crash), "{figures:?}");
+        }
+    }
+
+    #[test]
+    fn a_late_answer_fails_the_run() {
+        let slow = "[net]\nlatency.constant = '4s'\n[config]\nprobe_interval = '60s'\nprobe_timeout = '30s'";
+        let found = run(&(script(4, &["no-tcp"]) + slow)).unwrap_err();
+        assert_eq!(found.invariant, "L15 failure arrives");
+    }
+
+    #[test]
+    fn a_run_without_any_path_fails() {
+        assert_eq!(run(&script(4, &["no-udp", "no-tcp"])).unwrap_err().invariant, "L20 something checked");
+    }
+
+    #[test]
+    fn scripts_whose_deadlines_would_be_meaningless_are_rejected() {
+        let valid = script(4, &["loss"]);
+        for (text, message) in [
+            (script(3, &["loss"]), "at least 4 members"),
+            (valid.replace("[registry]", ""), "`[registry]`"),
+            (valid.replace("45s", "30s"), "20s before `time`"),
+            (format!("{valid}for = '1s'"), "never ends"),
+            (format!("{valid}[[fault]]\nat = '1s'\ndo.clog = {{}}"), "other kinds of faults"),
+        ] {
+            let error = Script::parse(&text).unwrap_err();
+            assert!(error.contains(message), "{error}");
+        }
+    }
+}
