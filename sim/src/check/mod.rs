@@ -64,13 +64,13 @@
 //! | L18 crash is noticed | While faults last, members with a path stop offering a crashed member's instances within 30 s. |
 //! | L19 bounded dials | While faults last, a member opens at most 150 TCP connections in 10 s. |
 //! | L20 something checked | In a run with lasting faults, a failure and a registration or recovery had to reach another member. |
-//! | R1 owner writes | A record is stored only as its owner wrote it, and dropped only if the owner deleted it or was forgotten. Another member may also delete a departed owner's claim to an external node, or a property whose TTL is over. |
-//! | R2 version order | A record's stored version never decreases, and no record is stored from a generation that its owner has declared void. |
+//! | R1 owner writes | A record is stored only as its owner wrote it, and dropped only if the owner deleted it or was forgotten. Another member may also delete a departed owner's claim to an external node, a property whose TTL is over, or an instance that has a newer, unhealthy version. A member that has reached `records_bytes_max` may drop the output of checks, and the instances and checks of the largest owners. |
+//! | R2 version order | A record's stored version never decreases, and no record is stored from a generation that its owner has declared void. The exception is a full member's copy of a check without output, which has the version just before the original. |
 //! | R3 TTL not early | A TTL check does not expire until the TTL has passed since the last refresh, by the owner's clock. |
 //! | R4 TTL not late | A TTL check has expired once the owner's clock is past the TTL. Without faults, all members learn of the expiry within the spread bound. |
 //! | R5 no resurrection | A record that was deleted comes back only in a newer version. |
 //! | R6 member death | A failed member's services remain and are shown as critical. Services are hidden if their member left, and removed if it was forgotten. |
-//! | R7 reads see own writes | A write is readable immediately on the node that made it, and after a restart if it was confirmed. Readers see exactly what is stored. |
+//! | R7 reads see own writes | A write is readable immediately on the node that made it, and after a restart if it was confirmed. Readers see exactly what is stored, plus placeholders for missing checks. |
 //! | R8 no early removal | A check that probes removes its instance only after three failures in a row, and gives an instance that has never passed a minute. |
 //! | R9 no stale health | Restored checks are probed right away. After more than 10 s of downtime, they are critical until then. |
 //! | R10 name holder's records | No host stores a record from a duplicate of a live and reachable member, unless some host has accepted the duplicate as that member. |

@@ -107,8 +107,14 @@ impl Published {
         Some(&history[history.iter().position(|it| it.record.digest() == record.digest())?..])
     }
 
+    /// Whether a newer version of the instance is unhealthy. A member that cannot fetch it deletes the older one.
+    pub(super) fn is_outdated(&self, record: &Record) -> bool {
+        let mut states = self.histories.get(record.key()).into_iter().flatten();
+        states.any(|it| it.record.stamp() > record.stamp() && it.health > Some(Health::Passing))
+    }
+
     /// Whether the instance has been unhealthy or deregistered since this version was written.
-    pub(super) fn has_failed_since(&self, record: &Record) -> bool {
+    fn has_failed_since(&self, record: &Record) -> bool {
         self.since(record).is_none_or(|states| states.iter().any(|it| it.health != Some(Health::Passing)))
     }
 }
@@ -130,8 +136,8 @@ pub(super) struct AnswerScene<'a> {
     pub(super) cx: CheckContext<'a>,
     pub(super) published: &'a Published,
     pub(super) view: &'a RegistryView,
-    /// The host is full, and may evict this node's instances.
-    pub(super) may_evict: bool,
+    /// Whether the host is full, and may evict this node's instances.
+    pub(super) may_evict: &'a dyn Fn() -> bool,
 }
 
 impl Answers {
@@ -193,9 +199,18 @@ impl AnswerScene<'_> {
         }
         // An earlier failure can arrive after the version that followed it.
         let is_late_failure = new.iter().flat_map(Instance::checks).map(|it| it.record()).any(|it| {
-            it.stamp() < old.record.stamp() && it.check().is_some_and(|it| it.status != Health::Passing)
+            let Some(check) = it.check().filter(|it| it.status != Health::Passing) else { return false };
+            // A placeholder is not stored. It stands for the record of its instance or node.
+            let kind = if check.service_id.is_empty() { Kind::Node } else { Kind::Service };
+            let subject = Key { kind, id: check.service_id.clone(), ..it.key().clone() };
+            self.view
+                .get(it.key())
+                .or(self.view.get(&subject))
+                .is_some_and(|it| it.stamp() < old.record.stamp())
         });
-        if is_late_failure || new.is_none() && self.may_evict || self.published.has_failed_since(&old.record)
+        if is_late_failure
+            || new.is_none() && (self.may_evict)()
+            || self.published.has_failed_since(&old.record)
         {
             return None;
         }
@@ -239,7 +254,7 @@ mod tests {
         published.started(cx, view(&[]));
         owner.iter().for_each(|step| published.update(cx, view(step)));
         reader.iter().find_map(|step| {
-            let scene = AnswerScene { cx, published: &published, view: &view(step), may_evict: false };
+            let scene = AnswerScene { cx, published: &published, view: &view(step), may_evict: &|| false };
             catalog.update(&members, scene.view.records());
             answers.changed(&scene, catalog.node("n1")?).map(|found| found.invariant[..3].to_owned())
         })

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use tidings_core::registry::record::{Key, Kind, Record, Stamp};
 
 use super::answers::Published;
+use super::capacity::Capacity;
 use crate::util::hash::FastMap;
 
 #[derive(Clone, Debug, Default)]
@@ -17,6 +18,7 @@ pub(super) struct Issued {
     /// What members have deleted for other owners: expired properties, and departed owners' claims to external nodes.
     pub(super) revoked: BTreeSet<(Key, Stamp)>,
     pub(super) published: Published,
+    pub(super) capacity: Capacity,
 }
 
 impl Issued {
@@ -44,6 +46,12 @@ impl Issued {
     pub(super) fn has(&self, record: &Record) -> bool {
         let of = self.versions.get(record.key());
         of.and_then(|of| of.get(&record.stamp())) == Some(&Some(record.digest()))
+    }
+
+    /// If this is a full member's copy of a check without its output, the stamp of the original.
+    pub(super) fn original_of(&self, copy: &Record) -> Option<Stamp> {
+        let stamp = Stamp { version: copy.stamp().version.checked_add(1)?, ..copy.stamp() };
+        (self.versions.get(copy.key())?.contains_key(&stamp) && self.capacity.is_copy(copy)).then_some(stamp)
     }
 
     /// Whether the key was deleted at this stamp or later.

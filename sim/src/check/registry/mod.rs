@@ -4,6 +4,7 @@
 //! the result.
 
 mod answers;
+mod capacity;
 mod duplicates;
 mod forwards;
 mod issued;
@@ -174,6 +175,7 @@ impl Registries {
             }
             issued.add(record.key(), record.stamp(), Some(record.digest()));
             issued.raise(record);
+            issued.capacity.update(node, Some(record));
         }
         *seen = HostState { known: true, last: cx.local, ..HostState::default() };
         seen.held.begin(&view);
@@ -274,6 +276,7 @@ impl Registries {
                 self.issued.published.update(cx, world.host(cx.host).node()?.registry());
                 let now = world.host(cx.host).node().and_then(|node| node.registry().get(key).cloned());
                 now.iter().for_each(|record| self.issued.raise(record));
+                self.issued.capacity.update(world.host(cx.host).node()?, now.as_ref());
                 let ttl = now.and_then(|record| record.ttl());
                 self.ttl_ends.extend(ttl.map(|ttl| (((**key).clone(), *stamp), cx.world_time + ttl)));
                 if !healing() && !self.duplicates.contains(cx.host) {

@@ -124,7 +124,8 @@ fn broken<R: Rider>(world: &World<R>, obligation: &Obligation, to: HostId) -> Op
     let node = world.host(*owner).node()?;
     let (by, at) = (world.host(*owner).name(), world.host(to).name());
     let record = node.registry().get(key).cloned();
-    let expired = record.as_ref().and_then(Record::check).is_some_and(|it| &*it.output == "TTL expired");
+    let expired =
+        record.as_ref().and_then(Record::check).is_some_and(|it| it.output.starts_with("TTL expired"));
     let what = format!(
         "{by} wrote the record {:?} {} (node {}, version {stamp}) at {made}, but {at} has not received the record, \
          although no faults were active",

@@ -58,7 +58,8 @@ impl Readers {
                 self.answers.forget(name);
                 return None;
             };
-            let (published, may_evict) = (&scene.issued.published, false);
+            let published = &scene.issued.published;
+            let may_evict = &|| scene.issued.capacity.may_evict(scene.node, name);
             self.answers.changed(&AnswerScene { cx: scene.cx, published, view: scene.view, may_evict }, node)
         })
     }
@@ -102,7 +103,8 @@ impl Readers {
                 ),
             );
         }
-        let held = shown.services().chain(shown.checks()).map(|it| it.record());
+        let held =
+            shown.services().chain(shown.checks().filter(|it| !it.is_placeholder())).map(|it| it.record());
         let stray = held.into_iter().find(|record| view.get(record.key()) != Some(*record));
         if let Some(record) = stray {
             return wrong(

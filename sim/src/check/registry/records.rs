@@ -75,14 +75,18 @@ impl RecordHistory {
     fn on_stored(&self, scene: &RecordScene<'_>, old: Option<&Record>, new: &Record) -> Option<Violation> {
         let (cx, owner) = (scene.cx, &new.key().owner);
         let wrong = |invariant: &str, what: String| cx.violation(invariant, owner, what);
-        if !scene.tainted && !scene.issued.has(new) {
+        if !scene.tainted && !scene.issued.has(new) && scene.issued.original_of(new).is_none() {
             return wrong(
                 "R1 owner writes",
                 format!("the node stored a record that the record's owner never wrote: {}", of(new)),
             );
         }
+        let drops_output = |old: &Record| {
+            scene.issued.original_of(new) == Some(old.stamp()) && scene.issued.capacity.is_full(scene.node)
+        };
         if let Some(old) =
             old.filter(|old| (old.stamp() >= new.stamp()) && !(scene.tainted && old.stamp() == new.stamp()))
+            && !drops_output(old)
         {
             let what = format!(
                 "the node replaced a record with a version that is not newer; before: {}; after: {}",
@@ -126,7 +130,10 @@ impl RecordHistory {
         if old.stamp().generation < scene.floor(owner) || scene.issued.is_void(old) {
             return None;
         }
-        if scene.issued.deleted_since(old.key(), old.stamp()) {
+        if old.node().is_none() && scene.issued.capacity.may_evict(scene.node, owner) {
+            return None;
+        }
+        if scene.issued.deleted_since(old.key(), old.stamp()) || scene.issued.published.is_outdated(old) {
             self.deleted.entry(owner.clone()).or_default().insert(old.key().clone(), old.stamp());
             return None;
         }

@@ -114,6 +114,42 @@ fn records_change_only_as_their_owner_wrote() {
 }
 
 #[test]
+fn only_a_full_member_drops_output_and_evicts_only_the_largest_owner() {
+    for (limit, is_full) in [(1 << 20, false), (20_000, true)] {
+        let plan = Cluster::lan(3).registry().configure(|host, config| {
+            config.registry.records_bytes_max = if host == 0 { limit } else { 1 << 20 };
+        });
+        let mut it = History { cluster: plan.start(), ..History::new() };
+        it.cluster.register(1, Registration::of("leak").tags(&[&"x".repeat(30_000)]));
+        let [original, copy, altered] =
+            [(8, "down", Health::Critical), (7, "", Health::Critical), (7, "", Health::Passing)].map(
+                |(version, output, status)| {
+                    let body =
+                        Body::Check(Check { status, output: output.into(), ..Check::default() }.into());
+                    Record::of(
+                        seed(&it.cluster),
+                        key("n2", Kind::Check, "web"),
+                        Stamp { generation: 1, version },
+                        body,
+                    )
+                },
+            );
+        for host in it.cluster.hosts() {
+            it.issued.capacity.update(host.node().unwrap(), Some(&original));
+        }
+        let (large, small) = (it.service("n1", (1, 1)), it.service("n2", (1, 1)));
+        for record in [&original, &large, &small] {
+            it.issue(record);
+            assert_eq!(it.change(None, Some(record)), None);
+        }
+        assert_eq!(it.change(Some(&original), Some(&copy)).is_none(), is_full);
+        assert_eq!(it.change(Some(&large), None).is_none(), is_full);
+        assert!(it.change(Some(&original), Some(&altered)).is_some());
+        assert!(it.change(Some(&small), None).is_some());
+    }
+}
+
+#[test]
 fn no_record_is_below_its_owners_floor() {
     let mut it = History::new();
     let (old, new) = (it.service("n1", (4, 9)), it.service("n1", (5, 2)));

@@ -12,7 +12,7 @@ use tidings_core::{Node, Time};
 use crate::check::context::CheckContext;
 use crate::watch::Violation;
 
-/// The output of an expired TTL check.
+/// The start of the output of an expired TTL check.
 const EXPIRED: &str = "TTL expired";
 
 /// One host's TTL checks.
@@ -96,7 +96,7 @@ impl Ttls {
     ) -> Option<Violation> {
         let check = new.check().filter(|_| *new.key().owner == *cx.name && *new.key().node == *cx.name)?;
         let expired = |record: &Record| {
-            record.check().is_some_and(|it| it.status == Health::Critical && &*it.output == EXPIRED)
+            record.check().is_some_and(|it| it.status == Health::Critical && it.output.starts_with(EXPIRED))
         };
         if !expired(new) || old.is_some_and(expired) {
             return None;
