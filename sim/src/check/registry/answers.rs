@@ -177,14 +177,14 @@ impl AnswerScene<'_> {
         if *health == Health::Critical {
             return None;
         }
-        let matches =
-            |it: &&State| it.health.is_some_and(|it| it <= *health) && it.record.body() == record.body();
-        let (invariant, why) = match (self.published.since(record)?.iter().rfind(matches), failure) {
-            (None, _) => ("R15 offered as published", "that version was written".to_owned()),
-            (Some(state), Some(failure)) if state.newest < *failure => {
-                ("R16 no false recovery", format!("a failure that the node has seen (version {failure})"))
-            }
-            _ => return None,
+        let mut healthy =
+            self.published.since(record)?.iter().filter(|it| it.health.is_some_and(|it| it <= *health));
+        let (invariant, why) = if healthy.clone().any(|it| it.record.body() == record.body()) {
+            // The recovery may belong to an update that is still on its way.
+            let failure = failure.filter(|failure| healthy.all(|it| it.newest < *failure))?;
+            ("R16 no false recovery", format!("a failure that the node has seen (version {failure})"))
+        } else {
+            ("R15 offered as published", "that version was written".to_owned())
         };
         let what =
             format!("a lookup returns {} as {health}, but it has not been {health} since {why}", of(record));
@@ -273,6 +273,7 @@ mod tests {
     fn a_deregistration_must_not_revive_an_instance() {
         assert_eq!(violated(&[&[1, 3], &[1, 4], &[]], &[&[1, 4], &[1]]).unwrap(), "R16");
         assert_eq!(violated(&[&[1, 3], &[1, 4], &[1]], &[&[1, 4], &[1]]), None);
+        assert_eq!(violated(&[&[1], &[2, 4], &[2, 5]], &[&[1, 4], &[1, 5]]), None);
     }
 
     #[test]
