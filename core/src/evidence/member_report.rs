@@ -7,6 +7,7 @@ use core::time::Duration;
 
 use bytes::BufMut;
 
+use super::CatalogReport;
 use crate::error::Malformed;
 use crate::hash;
 use crate::wire::msgpack::{Dialect, Reader, Writer};
@@ -41,6 +42,9 @@ pub struct MemberReport {
     pub left_out: u32,
     /// Problems with the network addresses of the member's host.
     pub network: HostNetwork,
+    /// The state of the member's catalog, if it has a problem. Members on 0.5.0 or earlier never send it.
+    #[doc(hidden)]
+    pub catalog: Option<CatalogReport>,
 }
 
 /// Problems with a host's network addresses, as detected by the driver. The default value reports no problems.
@@ -198,7 +202,7 @@ pub fn short_hash(bytes: &[u8]) -> u32 {
 
 impl MemberReport {
     /// The fields in wire order. Later versions append theirs.
-    const FIELDS: [&'static str; 11] = [
+    const FIELDS: [&'static str; 12] = [
         "health",
         "health max",
         "stalled",
@@ -210,6 +214,7 @@ impl MemberReport {
         "peers",
         "left out",
         "network",
+        "catalog",
     ];
 
     /// Decodes a report written by [`encode`](Self::encode), keeping at most 64 entries of each list.
@@ -230,7 +235,8 @@ impl MemberReport {
                 7 => this.refused = list(r, Refused::read)?.into_iter().flatten().collect(),
                 8 => this.peers = list(r, Peer::read)?,
                 9 => this.left_out = r.u32()?,
-                _ => this.network = HostNetwork::read(r)?,
+                10 => this.network = HostNetwork::read(r)?,
+                _ => this.catalog = Some(CatalogReport::read(r)?),
             }
             Ok(())
         })?;
@@ -240,7 +246,8 @@ impl MemberReport {
     /// Encodes the report and appends it to `out`.
     pub fn encode(&self, out: &mut impl BufMut) {
         let mut w = Writer::new(out, Dialect::Gossip);
-        w.array(Self::FIELDS.len()).uint(self.health.into()).uint(self.health_max.into());
+        w.array(Self::FIELDS.len() - usize::from(self.catalog.is_none()));
+        w.uint(self.health.into()).uint(self.health_max.into());
         w.uint(millis(self.stalled)).uint(self.stalls.into()).uint(millis(self.clock));
         w.array(self.keys.len());
         for key in &self.keys {
@@ -260,6 +267,9 @@ impl MemberReport {
         }
         w.uint(self.left_out.into());
         self.network.write(&mut w);
+        if let Some(catalog) = &self.catalog {
+            catalog.write(&mut w);
+        }
     }
 
     /// Encodes at most `most` bytes, dropping healthy entries first.
@@ -272,7 +282,8 @@ impl MemberReport {
                 || self.peers.pop().is_none()
                     && self.refused.pop().is_none()
                     && self.full.pop().is_none()
-                    && self.keys.pop().is_none();
+                    && self.keys.pop().is_none()
+                    && self.catalog.take().is_none();
             if left_out {
                 return out;
             }

@@ -1,5 +1,6 @@
 //! What members observe of themselves and of each other. `swim` and `serf` collect it, `diagnosis` judges it.
 
+mod catalog_report;
 mod member_report;
 
 use alloc::string::String;
@@ -10,6 +11,8 @@ use core::time::Duration;
 use crate::time::Time;
 use crate::wire::member::Status;
 
+#[doc(hidden)]
+pub use self::catalog_report::{CatalogReport, CatalogUsage};
 pub use self::member_report::{
     FullResource, HostNetwork, MemberReport, Mismatch, Peer, Refused, StreamTrial, short_hash,
 };

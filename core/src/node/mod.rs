@@ -1,5 +1,6 @@
 //! The node: dispatches each input to its layer, and owns the output queue and the deadline.
 
+mod catalog_report;
 mod commands;
 mod leave;
 mod notices;
@@ -391,7 +392,8 @@ impl Node {
             Key::Transfers => serf.send_transfers(cx, swim),
             Key::DiagnosticProbe => {
                 if let Some(checkup) = swim.on_diagnostic_probe_due(cx) {
-                    serf.answer_evidence_queries(cx, swim, &checkup);
+                    let catalog = (&self.catalog_status()).into();
+                    self.serf.answer_evidence_queries(&mut self.cx, &mut self.swim, &checkup, catalog);
                 }
             }
             Key::Wait(waiter) => serf.on_broadcast_done(cx, swim, waiter, false),

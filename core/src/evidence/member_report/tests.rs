@@ -5,6 +5,7 @@ use std::format;
 use quickcheck_macros::quickcheck;
 
 use super::*;
+use crate::evidence::CatalogUsage;
 
 fn sample(peers: usize) -> MemberReport {
     let peer = |n: usize| Peer {
@@ -39,15 +40,25 @@ fn sample(peers: usize) -> MemberReport {
         peers: (0..peers).map(peer).collect(),
         left_out: 3,
         network: HostNetwork { lost: Some([10, 0, 0, 9].into()), lacks_ipv6: true, ..HostNetwork::default() },
+        catalog: Some(CatalogReport {
+            records: CatalogUsage { used: 900, limit: 1 << 20 },
+            bytes: CatalogUsage { used: 1 << 33, limit: 1 << 34 },
+            own_bytes: CatalogUsage { used: 500, limit: 1 << 32 },
+            evicted_records: 4,
+            dropped_outputs: 6,
+            stale_for: Duration::from_secs(12),
+            evicted_owners: [9, 1 << 31].into(),
+        }),
     }
 }
 
 #[test]
 fn what_is_written_is_read() {
-    let report = sample(12);
-    let mut bytes = Vec::new();
-    report.encode(&mut bytes);
-    assert_eq!(MemberReport::decode(&bytes), Ok(report));
+    for report in [sample(12), MemberReport { catalog: None, ..sample(12) }] {
+        let mut bytes = Vec::new();
+        report.encode(&mut bytes);
+        assert_eq!(MemberReport::decode(&bytes), Ok(report));
+    }
 }
 
 /// Entries are ordered by priority.

@@ -11,7 +11,7 @@ use crate::command::{QueryParams, Reply, Token};
 use crate::context::{Context, reply};
 use crate::error::Refusal;
 use crate::evidence::{
-    Evidence, FullResource, KnownMember, MemberReport, Peer, Refused, Reporter, short_hash,
+    CatalogReport, Evidence, FullResource, KnownMember, MemberReport, Peer, Refused, Reporter, short_hash,
 };
 use crate::holdings::ResourceUsage;
 use crate::serf::Serf;
@@ -114,8 +114,9 @@ impl Serf {
         cx: &mut Context,
         swim: &mut Swim,
         probe: &DiagnosticProbe,
+        catalog: CatalogReport,
     ) {
-        let member_report = self.member_report(cx, swim, probe);
+        let member_report = self.member_report(cx, swim, probe, catalog);
         // A larger response needs TCP, which may be broken.
         let limit = cx.config.queries.response_size_limit.min(ANSWER_MAX);
         for id in &probe.waiting {
@@ -127,7 +128,13 @@ impl Serf {
         }
     }
 
-    fn member_report(&self, cx: &Context, swim: &Swim, probe: &DiagnosticProbe) -> MemberReport {
+    fn member_report(
+        &self,
+        cx: &Context,
+        swim: &Swim,
+        probe: &DiagnosticProbe,
+        catalog: CatalogReport,
+    ) -> MemberReport {
         let stalls = cx.trouble_log.stalls();
         let refused = |it: &trouble_log::Refused| Refused {
             source: it.source,
@@ -152,6 +159,7 @@ impl Serf {
             peers: peers(cx, probe),
             left_out: 0,
             network: probe.network,
+            catalog: catalog.has_problem().then_some(catalog),
         }
     }
 
