@@ -200,3 +200,77 @@ tests:
             exp_annotations:
               summary: The HTTPS certificate of a has less than 14 days left
               description: Renew the certificate in http_cert_file, and run `tidings reload`.
+
+  - name: a stale catalog is reported, but short delays are not
+    interval: 1m
+    input_series:
+      - { series: 'tidings_catalog_stale_seconds{job="j", instance="a"}', values: "0x9 15+60x10" }
+      - { series: 'tidings_catalog_stale_seconds{job="j", instance="b"}', values: "3x20" }
+    alert_rule_test:
+      - { alertname: TidingsCatalogStale, eval_time: 9m, exp_alerts: [] }
+      - alertname: TidingsCatalogStale
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { job: j, instance: a, severity: critical }
+            exp_annotations:
+              summary: The agent at a cannot get catalog changes, so its lookups may be outdated
+              description: >-
+                Run `tidings doctor` on that host, and allow both TCP and UDP on the gossip port, in both directions.
+
+  - name: evicted records and dropped output are reported once for the cluster
+    interval: 1m
+    input_series:
+      - { series: 'tidings_catalog_evicted_records{job="j", instance="a"}', values: "0x9 7x10" }
+      - { series: 'tidings_catalog_dropped_outputs{job="j", instance="a"}', values: "0x9 9x10" }
+      - { series: 'tidings_catalog_evicted_records{job="j", instance="b"}', values: "0x20" }
+      - { series: 'tidings_catalog_dropped_outputs{job="j", instance="b"}', values: "0x9 1x10" }
+    alert_rule_test:
+      - { alertname: TidingsCatalogIncomplete, eval_time: 9m, exp_alerts: [] }
+      - alertname: TidingsCatalogIncomplete
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { job: j, severity: critical }
+            exp_annotations:
+              summary: 2 agent(s) in cluster j have dropped instances or check output from a full catalog
+              description: >-
+                Deregister instances that are no longer needed, or raise timings.registry.records_bytes_max. Run `tidings
+                doctor` to see the agents, what they lack, and which limit they have reached.
+
+  - name: a catalog is reported near either limit, unless it is disabled
+    interval: 1m
+    input_series:
+      - { series: 'tidings_catalog_size_bytes{job="j", instance="a"}', values: "79x9 80x10" }
+      - { series: 'tidings_catalog_size_limit_bytes{job="j", instance="a"}', values: "100x20" }
+      - { series: 'tidings_catalog_records{job="j", instance="b"}', values: "79x9 80x10" }
+      - { series: 'tidings_catalog_records_limit{job="j", instance="b"}', values: "100x20" }
+      - { series: 'tidings_catalog_records{job="j", instance="c"}', values: "0x20" }
+      - { series: 'tidings_catalog_records_limit{job="j", instance="c"}', values: "0x20" }
+    alert_rule_test:
+      - { alertname: TidingsCatalogFillingUp, eval_time: 9m, exp_alerts: [] }
+      - alertname: TidingsCatalogFillingUp
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: { job: j, severity: warning }
+            exp_annotations:
+              summary: The catalog is at least 80% full on 2 agent(s) in cluster j
+              description: >-
+                Deregister instances that are no longer needed, or raise timings.registry.records_bytes_max. Run `tidings
+                doctor` to see the agents, and which limit they are near.
+
+  - name: an owner near its share is named once, even if only other agents report it
+    interval: 1m
+    input_series:
+      - { series: 'tidings_catalog_owner_near_share{job="j", instance="a"}', values: "0x20" }
+      - { series: 'tidings_catalog_owner_near_share{job="j", instance="a", node="old"}', values: "_x10 1x10" }
+      - { series: 'tidings_catalog_owner_near_share{job="j", instance="b", node="old"}', values: "_x10 1x10" }
+    alert_rule_test:
+      - { alertname: TidingsCatalogOwnerNearShare, eval_time: 9m, exp_alerts: [] }
+      - alertname: TidingsCatalogOwnerNearShare
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { job: j, node: old, severity: warning }
+            exp_annotations:
+              summary: Node old in cluster j has used at least 80% of its share of the catalog
+              description: >-
+                At its share, an agent rejects new registrations. Look for a client on that node that never deregisters
+                its instances, or raise timings.registry.records_bytes_max on every agent.

@@ -179,6 +179,56 @@ groups:
           description: >-
             Run `tidings health -state=critical` to list the failing checks.
 
+      - alert: TidingsCatalogStale
+        expr: tidings_catalog_stale_seconds >= 10
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            The agent at {{ $labels.instance }} cannot get catalog changes, so its lookups may be outdated
+          description: >-
+            Run `tidings doctor` on that host, and allow both TCP and UDP on the gossip port, in both directions.
+
+      - alert: TidingsCatalogIncomplete
+        expr: count by (job) (tidings_catalog_evicted_records > 0 or tidings_catalog_dropped_outputs > 0)
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            {{ $value }} agent(s) in cluster {{ $labels.job }} have dropped instances or check output from a full catalog
+          description: >-
+            Deregister instances that are no longer needed, or raise timings.registry.records_bytes_max. Run `tidings
+            doctor` to see the agents, what they lack, and which limit they have reached.
+
+      - alert: TidingsCatalogFillingUp
+        expr: >-
+          count by (job) (tidings_catalog_size_bytes / tidings_catalog_size_limit_bytes >= 0.8
+          or tidings_catalog_records / tidings_catalog_records_limit >= 0.8)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            The catalog is at least 80% full on {{ $value }} agent(s) in cluster {{ $labels.job }}
+          description: >-
+            Deregister instances that are no longer needed, or raise timings.registry.records_bytes_max. Run `tidings
+            doctor` to see the agents, and which limit they are near.
+
+      - alert: TidingsCatalogOwnerNearShare
+        expr: max by (job, node) (tidings_catalog_owner_near_share) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            {{ with $labels.node }}Node {{ . }}{{ else }}An unnamed node{{ end }} in cluster {{ $labels.job }} has used at
+            least 80% of its share of the catalog
+          description: >-
+            At its share, an agent rejects new registrations. Look for a client on that node that never deregisters its
+            instances, or raise timings.registry.records_bytes_max on every agent.
+
       - alert: TidingsAgentDegraded
         expr: avg_over_time(tidings_memberlist_health_score[5m]) > 1
         for: 10m

@@ -50,3 +50,22 @@ fn the_overview_shows_the_replicas_and_how_many_the_store_can_lose() {
     browser.wait_for(".verdict li", "The replicated store has no leader.");
     assert_eq!(browser.errors(), [Value::Null; 0]);
 }
+
+#[test]
+fn an_incomplete_catalog_is_listed_with_the_owner_that_fills_it() {
+    let Some(browser) = Browser::open() else { return };
+    let dir = tempfile::tempdir().unwrap();
+    let limit = json!({"timings": {"registry": {"records_bytes_max": 50_000}}});
+    std::fs::write(dir.path().join("limit.json"), limit.to_string()).unwrap();
+    let (small, addr) = agent(dir.path(), "small", &["-config-file=limit.json"]);
+    let join = format!("-join={}", small.shown::<SocketAddr>("Bind addr"));
+    let (_owner, owner_addr) = agent(dir.path(), "owner", &[&join]);
+    for number in 0..20 {
+        let body = json!({"Name": "leak", "ID": number.to_string(), "Tags": vec!["x".repeat(200); 18]});
+        put(owner_addr, "/v1/agent/service/register", &body);
+    }
+    browser.load(&format!("http://{addr}/"));
+    browser.wait_for_all(".verdict .subject", &["incomplete: small", "share: owner"]);
+    browser.wait_for(".verdict li", "raise timings.registry.records_bytes_max");
+    assert_eq!(browser.errors(), [Value::Null; 0]);
+}

@@ -364,7 +364,9 @@ impl From<Error> for Refusal {
             Error::Command(CommandError::Registry(RegistryError::TooLarge { .. })) => {
                 Refusal::TooLarge(words)
             }
-            Error::Command(CommandError::Registry(RegistryError::TooMany(_))) => Refusal::Full(words),
+            Error::Command(CommandError::Registry(
+                RegistryError::TooMany(_) | RegistryError::OverShare { .. },
+            )) => Refusal::Full(words),
             _ => Refusal::Failed(words),
         }
     }

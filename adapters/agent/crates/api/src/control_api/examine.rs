@@ -1,6 +1,7 @@
 //! `examine`: diagnoses the cluster from the observations of all members (`adapters/agent/docs/doctor.md`).
 
 mod access;
+pub(crate) mod catalog;
 pub mod consul;
 pub mod divergence;
 pub mod finding;
@@ -53,6 +54,7 @@ pub(crate) async fn run(operator: Operator, _request: Request) -> Result<DoctorR
             let mut answer = DoctorReport::from(diagnose(&evidence));
             answer.findings.iter_mut().for_each(|it| other_stores::advise_on_former_name(control, it));
             answer.findings.splice(..0, store.into_iter().chain(join::finding(control)));
+            answer.findings.extend(catalog::findings(control, &evidence.witnesses).await);
             answer.findings.extend(of_configuration(&operator).chain(border));
             let own_name = &control.node().config().name;
             answer.suggestions.extend(operator.consul.suggestions(own_name));

@@ -15,6 +15,7 @@ use tidings_core::registry::check::Health;
 
 use crate::consul::api::ConsulApi;
 use crate::consul::catalog::is_shown;
+use crate::control_api::examine::catalog::LocalCatalog;
 
 const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
 
@@ -41,6 +42,7 @@ async fn collect(api: &ConsulApi, caller: &Caller) -> Vec<Family> {
     let node = api.control.node();
     let core = node.metrics().await.unwrap_or_default();
     let stats = node.stats().await.unwrap_or_default();
+    let catalog = LocalCatalog::read(&api.control).await;
     let mut gauges = vec![
         ("process.resident_memory.bytes", tidings_agent_runtime::os::resident_bytes().unwrap_or(0)),
         ("memberlist.health.score", u64::from(stats.health_score)),
@@ -69,6 +71,7 @@ async fn collect(api: &ConsulApi, caller: &Caller) -> Vec<Family> {
     all.extend(gauges.into_iter().map(Family::gauge));
     all.push(failed_members(api, caller));
     all.extend(catalog_metrics(api, caller));
+    all.extend(catalog_status_metrics(&catalog, caller));
     all.extend(api.store.metrics(caller));
     all.extend(counters.map(|(name, count, sum)| Family::single(name, Reading::Counter { count, sum })));
     all.extend(api.traffic.metrics());
@@ -95,6 +98,26 @@ fn failed_members(api: &ConsulApi, caller: &Caller) -> Family {
     let failed = view.iter().filter(|member| member.status() == Status::Failed);
     let names = failed.map(|member| member.name()).collect();
     by_name("serf.member.down", "node", &names, |name| caller.sees(Resource::Node, name))
+}
+
+fn catalog_status_metrics(catalog: &LocalCatalog, caller: &Caller) -> impl Iterator<Item = Family> + use<> {
+    let LocalCatalog { report, is_tcp_only, large_owners } = catalog;
+    let gauges = [
+        ("catalog.records", report.records.used),
+        ("catalog.records.limit", report.records.limit),
+        ("catalog.size.bytes", report.bytes.used),
+        ("catalog.size.limit.bytes", report.bytes.limit),
+        ("catalog.own.size.bytes", report.own_bytes.used),
+        ("catalog.own.size.limit.bytes", report.own_bytes.limit),
+        ("catalog.evicted_records", report.evicted_records),
+        ("catalog.dropped_outputs", report.dropped_outputs),
+        ("catalog.stale.seconds", report.stale_for.as_secs()),
+        ("catalog.tcp_only", u64::from(*is_tcp_only)),
+    ];
+    let names = large_owners.keys().map(String::as_str).collect();
+    let owners =
+        by_name("catalog.owner.near_share", "node", &names, |name| caller.sees(Resource::Node, name));
+    gauges.map(Family::gauge).into_iter().chain([owners])
 }
 
 fn catalog_metrics(api: &ConsulApi, caller: &Caller) -> impl Iterator<Item = Family> + use<> {

@@ -7,7 +7,7 @@ use tidings_agent_web::response::{self, Response};
 
 use crate::consul::api::ConsulApi;
 use crate::control_api::examine::finding::Finding;
-use crate::control_api::examine::{join, of_configuration};
+use crate::control_api::examine::{catalog, join, of_configuration};
 
 pub(crate) async fn problems(api: &ConsulApi, request: &Request) -> Response {
     let (control, caller) = (&api.control, &request.caller);
@@ -15,7 +15,8 @@ pub(crate) async fn problems(api: &ConsulApi, request: &Request) -> Response {
         Some(operator) => operator.store_finding.get(control).await,
         None => Vec::new(),
     };
-    let findings = store.into_iter().chain(join::finding(control));
+    let catalog = catalog::findings(control, &[]).await;
+    let findings = store.into_iter().chain(join::finding(control)).chain(catalog);
     let may_run_doctor = !caller.is_enforced() || caller.may(Level::Read, Resource::Agent, api.name());
     let findings: Vec<Finding> = if may_run_doctor {
         findings.chain(api.operator.iter().flat_map(of_configuration)).collect()

@@ -64,7 +64,8 @@ function ofFinding(finding) {
     "store-slow-link",
   ];
   const localWarnings = ["restart-required", "reload-failed", "recursor", "handler", "watch", "log-file"];
-  const isWarning = ["access", ...localWarnings, ...storeWarnings].includes(finding.trouble);
+  const catalogWarnings = ["catalog-share", "catalog-filling"];
+  const isWarning = ["access", ...catalogWarnings, ...localWarnings, ...storeWarnings].includes(finding.trouble);
   return { key: `finding ${finding.trouble}`, state: isWarning ? "warning" : "critical", finding };
 }
 
