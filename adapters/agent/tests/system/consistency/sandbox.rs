@@ -108,6 +108,11 @@ pub(crate) enum Cut {
 
 /// Drops packets at a host. The test and the host itself still reach it.
 pub(crate) fn cut(host: &Host, cut: Cut) {
+    cut_only(host, cut, "");
+}
+
+/// Like [`cut`], but only for the packets that match an nft expression.
+pub(crate) fn cut_only(host: &Host, cut: Cut, packets: &str) {
     let chance = if cut == Cut::Half { "numgen random mod 2 == 0 " } else { "" };
     let mut rules = "add table inet cut".to_owned();
     for (hook, interface, address, is_cut) in [
@@ -116,8 +121,9 @@ pub(crate) fn cut(host: &Host, cut: Cut) {
     ] {
         if is_cut {
             rules += &format!("; add chain inet cut {hook} {{ type filter hook {hook} priority 0; }}");
-            rules +=
-                &format!("; add rule inet cut {hook} {interface} eth0 ip {address} {HOSTS} {chance}drop");
+            rules += &format!(
+                "; add rule inet cut {hook} {interface} eth0 ip {address} {HOSTS} {packets} {chance}drop"
+            );
         }
     }
     let output = host.command("nft").arg(&rules).output().unwrap();

@@ -21,7 +21,6 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 /// Time from a change at the agent until the client of a blocking query or a handler has read it.
 const DELIVERY: Duration = Duration::from_secs(1);
 const HEALTHY: &str = "/v1/health/service/web?passing";
-const SRV_QUERY: &[u8] = b"\0\x01\0\0\0\x01\0\0\0\0\0\0\x03web\x07service\x06consul\0\0\x21\0\x01";
 
 pub(super) struct Clients {
     pub(super) agent: &'static str,
@@ -51,25 +50,11 @@ impl Clients {
     async fn poll_dns(&self) {
         loop {
             let sent = Instant::now();
-            if let Ok(Some(ports)) = timeout(TIMEOUT, self.resolve()).await {
+            if let Ok(Some(ports)) = timeout(TIMEOUT, resolve(self.ip, "web")).await {
                 self.expected.observe(self.agent, Lookup::Dns, sent, ports);
             }
             sleep(PAUSE).await;
         }
-    }
-
-    /// Uses TCP, because a UDP response may omit instances.
-    async fn resolve(&self) -> Option<BTreeSet<Port>> {
-        let mut stream = TcpStream::connect((self.ip, 8600)).await.ok()?;
-        stream.write_all(&[&[0, SRV_QUERY.len() as u8], SRV_QUERY].concat()).await.ok()?;
-        let mut bytes = vec![0; stream.read_u16().await.ok()?.into()];
-        stream.read_exact(&mut bytes).await.ok()?;
-        let message = Message::from_vec(&bytes).unwrap();
-        let ports = message.answers.iter().filter_map(|record| match &record.data {
-            RData::SRV(srv) => Some(srv.port),
-            _ => None,
-        });
-        (message.metadata.response_code != ResponseCode::ServFail).then(|| ports.collect())
     }
 
     async fn poll_http(&self) {
@@ -145,6 +130,23 @@ impl Clients {
         let id = created["ID"].as_str().unwrap();
         (self.call("PUT", &format!("{key}?acquire={id}"), "").await?.json() == true).then(|| id.to_owned())
     }
+}
+
+/// The instances that DNS offers. Uses TCP, because a UDP response may omit instances.
+pub(super) async fn resolve(ip: Ipv4Addr, service: &str) -> Option<BTreeSet<Port>> {
+    let header: &[u8] = b"\0\x01\0\0\0\x01\0\0\0\0\0\0";
+    let query =
+        [header, &[service.len() as u8], service.as_bytes(), b"\x07service\x06consul\0\0\x21\0\x01"].concat();
+    let mut stream = TcpStream::connect((ip, 8600)).await.ok()?;
+    stream.write_all(&[&[0, query.len() as u8], query.as_slice()].concat()).await.ok()?;
+    let mut bytes = vec![0; stream.read_u16().await.ok()?.into()];
+    stream.read_exact(&mut bytes).await.ok()?;
+    let message = Message::from_vec(&bytes).unwrap();
+    let ports = message.answers.iter().filter_map(|record| match &record.data {
+        RData::SRV(srv) => Some(srv.port),
+        _ => None,
+    });
+    (message.metadata.response_code != ResponseCode::ServFail).then(|| ports.collect())
 }
 
 /// The passing instances in a list from `/v1/health/service`.

@@ -80,6 +80,11 @@ pub(super) fn definition(port: Port, interval: &str) -> Value {
     json!({"name": "web", "id": port.to_string(), "port": port, "check": check})
 }
 
+/// The path of the agent under test.
+pub(super) fn tested_program() -> String {
+    env::var("TIDINGS_DRILL_AGENT").unwrap_or(env!("CARGO_BIN_EXE_tidings").to_owned())
+}
+
 pub(super) struct Fleet {
     pub(super) machines: Vec<Machine>,
     pub(super) expected: Expectations,
@@ -104,7 +109,7 @@ impl Fleet {
         let mut fleet = Fleet {
             machines: Vec::new(),
             expected: Expectations::default(),
-            program: env::var("TIDINGS_DRILL_AGENT").unwrap_or(env!("CARGO_BIN_EXE_tidings").to_owned()),
+            program: tested_program(),
             seeds: hosts[..3].iter().map(|host| format!("-retry-join={}", host.addr(7946))).collect(),
             unused_hosts: hosts,
             services: BTreeMap::new(),

@@ -1,6 +1,7 @@
 //! A drill of routine operations. Five real agents run services whose true state the test knows. Clients of every agent
 //! use DNS, HTTP, blocking queries, a handler and a lock, while the test performs the [operations] in a seeded order.
-//! [`expectations`] checks everything that the clients see. The replicated store has a separate drill in [`replicas`].
+//! [`expectations`] checks everything that the clients see. The replicated store has a separate drill in [`replicas`],
+//! and lasting faults have theirs in [`lookups`].
 //!
 //! | Variable | Value |
 //! |---|---|
@@ -12,6 +13,7 @@
 mod clients;
 mod expectations;
 mod fleet;
+mod lookups;
 mod operations;
 mod replicas;
 
