@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 use super::{Catalog, CatalogEntry, Claim};
 use crate::registry::check::{Check, Health};
 use crate::registry::record::{Body, Key, Kind, LentKey, Record, Stamp};
+use crate::registry::service::Text;
 
 const ID_PREFIX: &str = "_pending_checks:";
 
@@ -16,6 +17,13 @@ const ID_PREFIX: &str = "_pending_checks:";
 type Replacement = (Option<Record>, Option<Record>);
 
 impl CatalogEntry {
+    /// The ID of an instance's placeholder check.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn placeholder_id(instance: &str) -> Text {
+        format!("{ID_PREFIX}{instance}").into()
+    }
+
     /// Whether this check exists only in this catalog, in place of checks that have not arrived.
     #[doc(hidden)]
     #[must_use]
@@ -100,7 +108,7 @@ impl Catalog {
             service_tags: service.map(|it| it.tags.clone()).unwrap_or_default(),
             ..Check::default()
         };
-        let key = Key { kind: Kind::Check, id: format!("{ID_PREFIX}{}", key.id).into(), ..key.clone() };
+        let key = Key { kind: Kind::Check, id: CatalogEntry::placeholder_id(&key.id), ..key.clone() };
         Record::of(self.view.hash_seed(), key, Stamp::default(), Body::Check(check.into()))
     }
 }

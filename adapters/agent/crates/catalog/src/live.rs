@@ -335,9 +335,12 @@ impl LiveCatalog {
 
     fn is_watched(&self, service: &str, record: &Record) -> bool {
         let service = Watch::Service(service.to_lowercase().into());
-        let list = if record.check().is_some() { Watch::Checks } else { Watch::Services };
         let waiting = lock(&self.0.waiting);
-        [service, list, Watch::node(&record.key().node)].iter().any(|part| waiting.contains_key(part))
+        // An instance changes the list of checks too, if it gains or loses a placeholder check.
+        [service, Watch::Checks, Watch::node(&record.key().node)]
+            .iter()
+            .any(|part| waiting.contains_key(part))
+            || record.check().is_none() && waiting.contains_key(&Watch::Services)
     }
 
     /// Subscribes to changes of this part.

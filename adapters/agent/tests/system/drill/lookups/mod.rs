@@ -6,6 +6,7 @@
 mod ledger;
 mod mixed;
 mod paths;
+mod placeholder;
 mod site;
 
 use std::collections::VecDeque;

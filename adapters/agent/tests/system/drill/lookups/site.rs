@@ -169,7 +169,7 @@ impl Drop for Site {
 }
 
 /// Random text, which compression cannot squeeze into a smaller packet.
-fn noise(len: usize) -> String {
+pub(super) fn noise(len: usize) -> String {
     repeat_with(fastrand::alphanumeric).take(len).collect()
 }
 

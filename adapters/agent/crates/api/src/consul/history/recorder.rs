@@ -9,6 +9,8 @@ use std::sync::Arc;
 
 use tidings_agent_runtime::util::unix_time;
 use tidings_core::registry::RegistryView;
+use tidings_core::registry::catalog::CatalogEntry;
+use tidings_core::registry::check::Health;
 use tidings_core::registry::record::{Kind, Record};
 use tidings_core::registry::service::Text;
 use tidings_core::{Decision, Event, Member, State, View};
@@ -62,6 +64,18 @@ pub(in crate::consul) fn record(history: History, node: Handle) -> impl Future<O
 
 fn service_of(record: &Record) -> Option<Text> {
     record.service().map(|it| it.name.clone()).or_else(|| record.check().map(|it| it.service_name.clone()))
+}
+
+/// The placeholder checks that may come or go with a record. Only the catalog has them, so comparing records misses them.
+fn placeholder_change(record: &Record) -> Option<Change> {
+    let (key, service) = (record.key(), service_of(record)?);
+    let (kind, id) = match record.check() {
+        Some(check) if check.status == Health::Passing => return None,
+        Some(check) if check.service_id.is_empty() => (Kind::Node, "".into()),
+        Some(check) => (Kind::Check, CatalogEntry::placeholder_id(&check.service_id)),
+        None => (Kind::Check, CatalogEntry::placeholder_id(&key.id)),
+    };
+    Some(Change { node: key.node.clone(), kind, id, service })
 }
 
 impl Recorder {
@@ -162,6 +176,9 @@ impl Recorder {
                 unix_time::millis(),
                 Change { node: key.node.clone(), kind: key.kind, id: key.id.clone(), service },
             );
+        }
+        if let Some(change) = [new, old].into_iter().flatten().find_map(placeholder_change) {
+            self.history.add_change(unix_time::millis(), change);
         }
         let (old, new) = (old.and_then(Record::check), new.and_then(Record::check));
         let (from, to) = (old.map(check_state), new.map(check_state));
