@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use tidings_core::{MemberEventKind, State, Status};
-use tidings_sim::{Cluster, Fault, FaultKind, Pick, RestartMode, Start, address, each_seed};
+use tidings_core::{Config, MemberEventKind, State, Status};
+use tidings_sim::{Cluster, Fault, FaultKind, Pick, RestartMode, Shape, Start, address, each_seed};
 
 use crate::protocol::{assert_never_reported, draw, ms, secs};
 
@@ -22,9 +22,17 @@ enum Stalls {
 const KINDS: [Stalls; 4] =
     [Stalls::Pauses(1300, 300), Stalls::Pauses(1000, 2500), Stalls::SlowLoop, Stalls::BlockedSocket];
 
+type Rules = fn(&mut Config);
+
+const DEFAULT: Rules = |_| {};
+const NOT_FAST: Rules = |it| it.suspicion.fast = false;
+/// Serf has no grace period.
+const SERF: Rules = |it| (it.suspicion.fast, it.suspicion.hearing) = (false, None);
+const CLUSTERS: [(usize, Rules); 4] = [(2, DEFAULT), (3, DEFAULT), (3, NOT_FAST), (12, DEFAULT)];
+
 /// All members stall: at the same moments with an even seed, and at different ones with an odd seed.
-fn stalling(size: usize, seed: u64, is_fast: bool, kind: Stalls) -> Cluster {
-    let mut cluster = Cluster::lan(size).seed(seed).configure(|_, it| it.suspicion.fast = is_fast).start();
+fn stalling(size: usize, seed: u64, rules: Rules, kind: Stalls) -> Cluster {
+    let mut cluster = Cluster::lan(size).seed(seed).configure(|_, it| rules(it)).start();
     let mut draw = draw(seed);
     for host in 0..size {
         let (at, members) = (secs(2) + ms(seed % 2 * draw.below(1600)), Pick::These(vec![host]));
@@ -61,28 +69,39 @@ fn detection_time(mut cluster: Cluster, is_crash: bool) -> Duration {
 }
 
 #[test]
-fn members_that_keep_stalling_detect_a_failure() {
-    let mut worst = Duration::ZERO;
+fn throttled_members_detect_a_crash_within_sixteen_seconds() {
+    each_seed(0..6, |seed| {
+        let time = detection_time(stalling(3, 2 * seed, DEFAULT, Stalls::Pauses(1300, 300)), true);
+        assert!(time <= secs(16), "{time:?}");
+    });
+}
+
+#[test]
+fn members_that_keep_stalling_take_at_most_twice_as_long_as_with_serfs_rules() {
     for kind in KINDS {
-        for (size, is_fast) in [(2, true), (3, true), (3, false), (12, true)] {
-            let time = |seed| detection_time(stalling(size, seed, is_fast, kind), seed % 4 < 2);
-            let times: Vec<_> = (0..12).map(time).collect();
-            println!("{kind:?}, {size} members, fast: {is_fast}: {times:.1?}");
-            worst = times.into_iter().fold(worst, Duration::max);
+        for (size, rules) in CLUSTERS {
+            let [ours, serf] = [rules, SERF].map(|rules| {
+                let time = |seed| detection_time(stalling(size, seed, rules, kind), seed % 4 < 2);
+                let mut times: Vec<_> = (0..12).map(time).collect();
+                times.sort_unstable();
+                (times[6], times[11])
+            });
+            println!(
+                "{kind:?}, {size} members, median and maximum: {ours:.1?}, with Serf's rules {serf:.1?}"
+            );
+            assert!(ours.1 <= secs(30));
+            // Serf's rules are no yardstick with a blocked socket: they declare members dead without being able to hear them.
+            assert!(matches!(kind, Stalls::BlockedSocket) || ours.0 <= 2 * serf.0 && ours.1 <= 2 * serf.1);
         }
     }
-    assert!(worst <= secs(30), "{worst:?}");
 }
 
 #[test]
 fn members_that_keep_stalling_do_not_fail_each_other() {
     each_seed(0..6, |seed| {
         for kind in KINDS {
-            for (size, is_fast) in [(2, true), (3, true), (3, false), (12, true)] {
-                assert_never_reported(
-                    stalling(size, seed, is_fast, kind).run(LASTS),
-                    MemberEventKind::Failed,
-                );
+            for (size, rules) in CLUSTERS {
+                assert_never_reported(stalling(size, seed, rules, kind).run(LASTS), MemberEventKind::Failed);
             }
         }
     });
@@ -95,10 +114,7 @@ fn one_long_stall_during_a_suspicion_causes_no_false_failure() {
             let mut cluster = Cluster::lan(3).seed(seed).start();
             cluster.freeze(1).eventually(secs(5), |it| it.state(0, 1) == Some(State::Suspect));
             // The refutation is lost, so the member has to ask for it.
-            cluster.trouble(
-                secs(2),
-                FaultKind::Partition { shape: tidings_sim::Shape::Apart(Pick::These(vec![0])) },
-            );
+            cluster.trouble(secs(2), FaultKind::Partition { shape: Shape::Apart(Pick::These(vec![0])) });
             stall(&mut cluster, 0).run(ms(100)).thaw(1).run(secs(100)).thaw(0).run(secs(30));
             assert!(cluster.heard(0, MemberEventKind::Failed, 1).is_empty());
         }
@@ -108,9 +124,25 @@ fn one_long_stall_during_a_suspicion_causes_no_false_failure() {
 #[test]
 fn members_that_keep_stalling_follow_a_member_to_its_new_address() {
     for kind in KINDS {
-        let mut cluster = stalling(3, 0, true, kind);
+        let mut cluster = stalling(3, 0, DEFAULT, kind);
         cluster.crash(0).reconfigure(0, |config| config.advertise = address(77)).start(0, Start::Fresh);
         cluster.join(0, &[1]);
         cluster.eventually(secs(30), |it| (1..3).all(|at| it.member(at, 0).unwrap().addr() == address(77)));
     }
+}
+
+#[test]
+fn members_that_cannot_keep_up_with_their_datagrams_fail_no_healthy_member() {
+    each_seed(0..3, |seed| {
+        let (mut cluster, slow) = (Cluster::lan(32).seed(seed).start(), || Pick::These((0..8).collect()));
+        let service = Duration::from_micros(100);
+        cluster.trouble(LASTS, FaultKind::SlowCpu { members: slow(), service, queue_bytes: None });
+        for _ in 0..55 {
+            cluster.trouble(secs(2), FaultKind::BlockIo { members: slow() }).run(ms(2001));
+        }
+        cluster.run(secs(20));
+        for (at, healthy) in (0..32).flat_map(|at| (8..32).map(move |healthy| (at, healthy))) {
+            assert!(cluster.heard(at, MemberEventKind::Failed, healthy).is_empty(), "n{at}: n{healthy}");
+        }
+    });
 }

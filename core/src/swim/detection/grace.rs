@@ -17,6 +17,9 @@ use crate::timers::Key;
 const PINGS_MIN: u8 = 3;
 /// After this many pings, the grace period ends even if this node may be behind with its datagrams.
 const PINGS_MAX: u8 = 60;
+/// An ack is evidence only if it is read within this many pings. Two slow loops need three. A longer delay suggests a full
+/// receive buffer, which may have dropped the responses.
+const ACK_WINDOW: usize = 3;
 
 /// The state of one suspicion's grace period.
 #[derive(Clone, Copy, Debug, Default)]
@@ -25,10 +28,10 @@ pub(super) struct Grace {
     /// Number of pings since the suspicion timed out, and the time of the first one.
     pings: u8,
     first_ping: Time,
-    /// The sequence number of ping number [`PINGS_MIN`].
-    seq: u32,
-    /// How many datagrams this node had received at the last ping.
-    datagrams: u64,
+    /// The sequence numbers of the latest pings from number [`PINGS_MIN`] on, oldest first.
+    seqs: [u32; ACK_WINDOW],
+    /// The value of [`received`] at the last ping.
+    received: u64,
     /// Set once the limit is reached. No stall moves it.
     end: Option<Time>,
     /// The next step waits for the socket.
@@ -36,14 +39,9 @@ pub(super) struct Grace {
 }
 
 impl Grace {
-    /// A new stall warrants one ping. After the timeout, the pings repeat.
-    fn next_ping(&self, config: &Config, stalled_at: Time, has_timed_out: bool) -> Time {
-        match self.last_ping {
-            None => Time::ZERO,
-            Some(at) if has_timed_out => at + ping_interval(config),
-            Some(at) if at < stalled_at => at + listen_time(config),
-            Some(_) => Time::MAX,
-        }
+    fn next_ping(&self, config: &Config, has_timed_out: bool) -> Time {
+        let interval = ping_interval(config).saturating_mul(if has_timed_out { 1 } else { 3 });
+        self.last_ping.map_or(Time::ZERO, |at| at + interval)
     }
 
     /// The earliest time at which ignored pings can end the grace period.
@@ -56,6 +54,11 @@ impl Grace {
 /// response, so that pings alone cannot prolong the grace period.
 fn ping_interval(config: &Config) -> Duration {
     (config.probe.interval / 4 * 3).max(config.gossip.interval)
+}
+
+/// A number that grows whenever this node reads from the network.
+fn received(cx: &Context) -> u64 {
+    cx.metrics.datagrams_in + cx.metrics.streams_accepted + cx.metrics.stream_bytes_in
 }
 
 fn listen_time(config: &Config) -> Duration {
@@ -81,16 +84,18 @@ impl Swim {
         let next = if grace.end.is_some() {
             end
         } else if self.stall.is_stalled() {
-            grace.is_blocked = true;
+            grace.is_blocked = has_timed_out;
             end
         } else if self.is_grace_used_up(cx, &grace) {
-            // Timers run before the datagrams that arrived during a pause are read.
+            // The receive buffer may have had no room until now. The short wait also lets this node read what arrived during
+            // a pause, because timers run first.
+            self.request_missed_refutation(cx, name);
             *grace.end.insert(end.min(cx.now + cx.config.gossip.interval / 2))
         } else {
-            if grace.next_ping(&cx.config, stalled_at, has_timed_out) <= cx.now {
+            if grace.next_ping(&cx.config, has_timed_out) <= cx.now {
                 self.ping_in_grace(cx, name, &mut grace, has_timed_out);
             }
-            end.min(grace.next_ping(&cx.config, stalled_at, has_timed_out))
+            end.min(grace.next_ping(&cx.config, has_timed_out))
         };
         self.suspicions.get_mut(name)?.grace = grace;
         Some(next)
@@ -102,31 +107,35 @@ impl Swim {
         if self.has_fast_detection() {
             return Some(stalled_at + listen_time(&cx.config).max(hearing.unwrap_or_default()));
         }
-        // Without fast detection, the suspicion waits only for the response to one ping.
-        let pinged_at = grace.last_ping.filter(|at| *at >= stalled_at).unwrap_or(cx.now);
+        // Without fast detection, the suspicion waits only for the response to one ping. A ping at the very end of
+        // the stall does not count, because the receive buffer may still have been full.
+        let pinged_at = grace.last_ping.filter(|at| *at > stalled_at).unwrap_or(cx.now);
         Some((stalled_at + hearing?).max(pinged_at + cx.config.gossip.interval))
     }
 
     fn is_grace_used_up(&self, cx: &Context, grace: &Grace) -> bool {
         // Datagrams are read in order, so an ack for a later ping shows that no response is waiting. So does silence.
-        let is_silent = cx.metrics.datagrams_in == grace.datagrams;
-        let has_caught_up = self.stall.has_ack_after(grace.seq) || is_silent;
+        let is_silent = received(cx) == grace.received;
+        let has_caught_up = self.stall.has_ack_after(grace.seqs[0]) || is_silent;
         cx.now >= grace.limit(&cx.config) && grace.pings >= if has_caught_up { PINGS_MIN } else { PINGS_MAX }
     }
 
     fn ping_in_grace(&mut self, cx: &mut Context, name: &str, grace: &mut Grace, has_timed_out: bool) {
         self.request_missed_refutation(cx, name);
-        (grace.last_ping, grace.datagrams) = (Some(cx.now), cx.metrics.datagrams_in);
+        (grace.last_ping, grace.received) = (Some(cx.now), received(cx));
         if !has_timed_out {
             return;
         }
         grace.pings = grace.pings.saturating_add(1);
         match grace.pings {
             1 => grace.first_ping = cx.now,
-            PINGS_MIN => grace.seq = self.probing.next_seq,
-            _ => {}
+            PINGS_MIN => grace.seqs.fill(self.probing.next_seq),
+            _ => {
+                grace.seqs[0] = self.probing.next_seq;
+                grace.seqs.rotate_left(1);
+            }
         }
-        if grace.pings >= PINGS_MIN && !self.stall.has_ack_after(grace.seq) {
+        if grace.pings >= PINGS_MIN {
             self.ping_any_member(cx);
         }
     }

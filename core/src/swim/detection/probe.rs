@@ -236,6 +236,7 @@ impl Swim {
 
     /// An ack arrived over TCP, for the running probe or a diagnostic probe.
     pub(crate) fn on_stream_ack(&mut self, cx: &mut Context, seq: u32) {
+        self.stall.on_ack(seq);
         match self.probing.current.as_mut().filter(|probe| probe.seq == seq) {
             Some(probe) => probe.acked_by_stream = true,
             None => self.on_stream_trial(cx, seq, StreamTrial::Answered),

@@ -176,7 +176,7 @@ impl Swim {
         self.review_suspicion(cx, name);
         let next_check = self.next_suspicion_check(cx, name);
         let grace_check = self.advance_grace(cx, name, next_check.is_none());
-        match next_check.or(grace_check) {
+        match next_check.into_iter().chain(grace_check).min() {
             Some(at) => cx.timers.set(Key::Suspicion(name.clone()), at),
             None => self.on_suspicion_over(cx, name),
         }
