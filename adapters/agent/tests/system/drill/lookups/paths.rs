@@ -1,16 +1,17 @@
 //! One network fault at a time, in a cluster so quiet that other traffic cannot carry a change along.
 
-use std::thread::sleep;
+use std::ops::Range;
+use std::thread::{self, sleep};
 use std::time::Duration;
 
 use serde_json::json;
 use tidings_test_support::wait::{poll, until};
 
 use super::ledger::Instance;
-use super::site::{ALL_LOOKUPS, Site};
+use super::site::{ALL_LOOKUPS, Site, noise};
 use super::{HOLD, LARGE_UDP, TAGS, TCP_CONNECTIONS, UDP, in_sandbox};
 use crate::consistency::sandbox::{self, Cut};
-use crate::drill::expectations::Lookup;
+use crate::drill::expectations::{Lookup, Port};
 use crate::drill::fleet::tested_program;
 
 const OWNER: usize = 1;
@@ -61,15 +62,27 @@ fn a_deployment_passes_narrow_paths() {
             // Reading hundreds of instances as JSON on every host would overload a small machine.
             (0..hosts.len()).for_each(|host| site.start_clients(host, "web", &[Lookup::Dns]));
             site.start_clients(READER, "web", &[Lookup::Http]);
-            for port in 1000..1320 {
-                site.register(Instance { service: "web", owner: OWNER, port }, 1, true);
-                if port % 8 == 7 {
-                    sleep(Duration::from_millis(250));
-                }
+            for first in (1000..1320).step_by(8) {
+                deploy_together(&site, first..first + 8);
+                sleep(Duration::from_millis(250));
             }
             site.finish()
         });
         assert_eq!(passed, [true; 2]);
+    });
+}
+
+/// Registers instances on different hosts at once, so that they fill batches. They have no checks, because a batch with
+/// checks compresses well enough to pass a narrow path.
+fn deploy_together(site: &Site, ports: Range<Port>) {
+    thread::scope(|scope| {
+        for port in ports {
+            let owner = usize::from(port) % site.agents.len();
+            let tags = [60; 6].map(noise);
+            let body = json!({"name": "web", "id": port.to_string(), "port": port, "tags": tags});
+            site.expect(Instance { service: "web", owner, port }, true);
+            scope.spawn(move || site.put(owner, "service/register", &body.to_string()));
+        }
     });
 }
 
