@@ -26,7 +26,7 @@ const HAPPENINGS: [&str; 12] = [
 /// Kinds of lines about datagrams.
 const DATAGRAMS: [&str; 3] = ["sent", "received", "lost"];
 /// For each invariant, the kinds of lines and the kinds of messages that are relevant to it.
-const INVARIANTS: [(&str, &[&str], &[&str]); 36] = [
+const INVARIANTS: [(&str, &[&str], &[&str]); 39] = [
     ("M1", &["state", "refuted"], &["alive", "suspect", "dead"]),
     ("M2", &["state", "refuted"], &["alive", "suspect", "dead"]),
     ("M3", &["state"], &["alive", "suspect", "dead"]),
@@ -66,6 +66,9 @@ const INVARIANTS: [(&str, &[&str], &[&str]); 36] = [
     ("R9", &["record-written"], &[]),
     ("R10", &["record-written"], &[]),
     ("R11", &["record-written", "status"], &["registry"]),
+    ("R15", &["record-written"], &["registry"]),
+    ("R16", &["record-written"], &["registry"]),
+    ("R17", &["record-written"], &["registry"]),
     ("L", &["state", "status", "refuted", "awareness", "started", "ended", "user-event"], &[]),
 ];
 
@@ -168,12 +171,12 @@ impl Filter {
         let mut choices = vec![Choice { kinds, messages }];
         if let Some(name) = invariant {
             let id = name.split(' ').next().unwrap_or_default();
-            let liveness = ["L1", "L2", "L3", "L4", "L5", "L6", "L7", "L8", "L9", "L13"].contains(&id);
+            let liveness = (1..=9).chain(13..=20).any(|number| id == format!("L{number}"));
             let fits = |known: &str| id == known || known == "L" && liveness;
             let Some((_, sorts, messages)) = INVARIANTS.iter().find(|(known, ..)| fits(known)) else {
                 return Err(format!(
                     "cannot filter by invariant `{name}`; valid values: M1 to M16, S1 to S7, S9, R1 to R11, \
-                     L1 to L9, L13"
+                     R15 to R17, L1 to L9, L13 to L20"
                 ));
             };
             choices.push(Choice { kinds: owned(sorts), messages: owned(messages) });

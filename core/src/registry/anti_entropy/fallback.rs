@@ -29,14 +29,8 @@ const RETRIES: u8 = 4;
 const PUSHES: u8 = 4;
 /// Such a member looks for changes after this many gaps.
 const POLL_GAPS: u32 = 3;
-/// UDP counts as blocked for this many probe intervals after a probe that only TCP answered,
+/// UDP counts as blocked for up to this many probe intervals after a probe that only TCP answered.
 const BLOCKED_PROBES: u32 = 10;
-/// or until this many probes in a row have been answered in time.
-const ACKS_MIN: u8 = 3;
-/// Number of probes that only TCP answered, from which packet loss is an unlikely cause.
-const STREAK_MIN: u8 = 3;
-/// Number of member records per probe interval that a member without UDP may fetch with push/pulls.
-const MEMBERS_PER_INTERVAL: usize = 64;
 
 /// Minimum time between two sessions: 250 ms in the LAN profile.
 pub(in crate::registry) fn gap(cx: &Context) -> Duration {
@@ -56,22 +50,16 @@ pub(in crate::registry) struct Fallback {
     latest: Option<(StreamId, Text)>,
     last_dial: Time,
     blocked_until: Time,
-    /// Number of probes that only TCP has answered since UDP last worked.
-    streak: u8,
     /// The digest of the records when they were last passed on.
     pushed: u64,
-    next_push_pull: Time,
+    last_push_pull: Time,
     /// Since when this node may have missed changes, without a complete comparison.
     pub(in crate::registry) behind_since: Option<Time>,
 }
 
 impl Fallback {
     fn is_blocked(&self, cx: &Context, swim: &Swim) -> bool {
-        cx.now < self.blocked_until && swim.probing.history.timely_acks < ACKS_MIN
-    }
-
-    pub(in crate::registry) fn is_tcp_only(&self, cx: &Context, swim: &Swim) -> bool {
-        self.is_blocked(cx, swim) && self.streak >= STREAK_MIN
+        cx.now < self.blocked_until && swim.probing.history.tcp_acks > 0
     }
 
     /// Queues a session with this peer.
@@ -114,20 +102,10 @@ impl Registry {
     }
 
     /// A peer has answered a probe over TCP, but neither directly nor indirectly over UDP.
-    pub(crate) fn on_udp_failed(&mut self, cx: &mut Context, swim: &mut Swim, peer: Text) {
+    pub(crate) fn on_udp_failed(&mut self, cx: &mut Context, swim: &Swim, peer: Text) {
         let (fallback, interval) = (&mut self.fallback, cx.config.probe.interval);
-        fallback.streak = fallback.streak.saturating_add(1);
         fallback.blocked_until = cx.now + interval.saturating_mul(BLOCKED_PROBES);
         fallback.schedule(cx, 1);
-        // Joins and failures change lookups too, and only a push/pull carries them over TCP.
-        if fallback.streak >= STREAK_MIN
-            && fallback.next_push_pull <= cx.now
-            && cx.config.push_pull.interval.is_some()
-        {
-            let intervals = swim.members.known_len().div_ceil(MEMBERS_PER_INTERVAL).max(2);
-            fallback.next_push_pull = cx.now + interval.saturating_mul(intervals as u32);
-            swim.exchange(cx);
-        }
         self.on_repair_failed(cx, swim, peer);
     }
 
@@ -135,7 +113,7 @@ impl Registry {
     pub(in crate::registry) fn push_if_udp_is_blocked(&mut self, cx: &mut Context, swim: &Swim) {
         let (fallback, digest) = (&mut self.fallback, self.table.records().digest());
         if !fallback.is_blocked(cx, swim) {
-            (fallback.streak, fallback.blocked_until, fallback.pushed) = (0, Time::ZERO, digest);
+            fallback.pushed = digest;
         } else if core::mem::replace(&mut fallback.pushed, digest) != digest {
             (fallback.random, fallback.retries) = (PUSHES, RETRIES);
             fallback.schedule(cx, 1);
@@ -165,6 +143,14 @@ impl Registry {
         let is_blocked = fallback.is_blocked(cx, swim);
         if is_blocked && cx.now.since(fallback.last_dial) >= gap(cx) * POLL_GAPS {
             (fallback.random, fallback.retries) = (fallback.random.max(1), RETRIES);
+        }
+        // Joins and failures change lookups too, and only a push/pull carries them over TCP.
+        if swim.is_tcp_only(cx)
+            && cx.config.push_pull.interval.is_some()
+            && cx.now.since(fallback.last_push_pull) >= swim.tcp_only_push_pull_interval(cx)
+        {
+            fallback.last_push_pull = cx.now;
+            swim.exchange(cx);
         }
         if fallback.random > 0 || !fallback.peers.is_empty() {
             (fallback.random, fallback.last_dial) = (fallback.random.saturating_sub(1), cx.now);

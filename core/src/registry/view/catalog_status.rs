@@ -56,7 +56,7 @@ impl Registry {
             dropped_outputs: dropped.originals.len(),
             evicted_owners: dropped.owners().take(OWNERS_MAX).cloned().collect(),
             stale_for: stale_since.filter(|_| swim.others_with_registry() > 0).map(|it| cx.now.since(it)),
-            is_tcp_only: self.fallback.is_tcp_only(cx, swim),
+            is_tcp_only: swim.is_tcp_only(cx) && swim.others_alive(),
         }
     }
 }

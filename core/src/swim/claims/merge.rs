@@ -240,7 +240,10 @@ impl Swim {
         if is_witness && witnesses > 0 {
             cx.trace(|| Decision::PortClosed { member: name.clone(), from: from.into() });
         }
-        self.gossip_accusation(cx, Accuse::Suspect, accusation, None);
+        // Others would take what this node's frequent push/pulls bring for independent confirmations.
+        if !(self.is_tcp_only(cx) && matches!(cx.cause, Cause::Stream(_))) {
+            self.gossip_accusation(cx, Accuse::Suspect, accusation, None);
+        }
         if confirmations == 0 || is_witness && witnesses == 1 {
             self.queue_confirmation(cx, name);
         }

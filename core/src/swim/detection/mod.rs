@@ -9,6 +9,7 @@
 //! | `firewall.rs` | members whose port looks closed while they run |
 //! | `awareness.rs` | local health |
 //! | `stall.rs` | what waits while the socket is blocked |
+//! | `tcp_only.rs` | how a node without UDP learns of failures |
 //! | `grace.rs` | how long stalls may postpone a suspicion |
 //! | `restart.rs` | announced restarts |
 //! | `diagnostic_probe.rs` | extra pings for a diagnosis |
@@ -25,3 +26,4 @@ pub(super) mod restart;
 pub(super) mod stall;
 pub(super) mod suspicion;
 pub(super) mod suspicion_table;
+mod tcp_only;

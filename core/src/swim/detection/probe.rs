@@ -194,6 +194,7 @@ impl Swim {
         let Some(probe) = self.probing.current.take() else { return };
         if probe.acked_by_stream {
             cx.metrics.probes_by_stream += 1;
+            self.probing.history.tcp_acks = self.probing.history.tcp_acks.saturating_add(1);
             self.notices.push(Notice::UdpFailed(probe.target.name.clone()));
             cx.trouble_log.probed(cx.now, &probe.target.name, ProbeOutcome::ByStream);
             self.awareness.on_success(cx);
@@ -334,8 +335,9 @@ impl Swim {
         self.stall.on_ack(seq);
         if let Some(probe) = self.probing.current.take_if(|probe| probe.seq == seq) {
             self.awareness.on_success(cx);
-            self.probing.history.timely_acks =
-                self.probing.history.timely_acks.saturating_add(u8::from(!probe.late));
+            if !probe.late {
+                self.probing.history.on_timely_ack();
+            }
             if probe.is_refused {
                 self.firewalls.insert(&probe.target.name);
             }

@@ -6,6 +6,8 @@ use crate::time::{Time, nanos};
 
 /// Probe intervals that count, the current one included.
 const INTERVALS: usize = 5;
+/// Number of probes that show that UDP is blocked, or that it works again.
+const STREAK_MIN: u8 = 3;
 
 /// Counts by probe interval, so that it needs no allocation.
 #[derive(Clone, Copy, Debug, Default)]
@@ -16,9 +18,24 @@ pub(crate) struct ProbeHistory {
     counts: [(u8, u8); INTERVALS],
     /// Consecutive probes that were answered in time, as evidence that the network loses no packets.
     pub(crate) timely_acks: u8,
+    /// Number of probes that only TCP has answered since UDP last worked reliably.
+    pub(crate) tcp_acks: u8,
 }
 
 impl ProbeHistory {
+    pub(crate) const fn on_timely_ack(&mut self) {
+        self.timely_acks = self.timely_acks.saturating_add(1);
+        // Under packet loss, the count must not creep up to a streak.
+        let remaining = if self.timely_acks >= STREAK_MIN { 0 } else { 1 };
+        if self.tcp_acks > remaining {
+            self.tcp_acks = remaining;
+        }
+    }
+
+    pub(crate) const fn is_tcp_only(&self) -> bool {
+        self.tcp_acks >= STREAK_MIN
+    }
+
     pub(crate) fn record(&mut self, now: Time, interval: Duration, is_answered: bool) {
         *self = self.at(now, interval);
         let (answered, ended) = self.counts[0];

@@ -146,6 +146,7 @@ impl Swim {
         nodes: impl Iterator<Item = PushNode<'a>>,
     ) {
         let me: Name = self.me.clone();
+        let peer = self.confirming_peer(cx, source);
         for node in nodes {
             // A suspect with this node's name at another address may well be running.
             let is_rival = node.state == State::Suspect
@@ -184,6 +185,10 @@ impl Swim {
                     }
                     let accusation = Accusation::new(node.name, &me, node.incarnation);
                     self.apply_suspect(cx, &accusation);
+                    if let Some(from) = peer.as_ref().filter(|_| self.is_confirmed_by(node.name, node.state))
+                    {
+                        self.apply_suspect(cx, &Accusation::new(node.name, from, node.incarnation));
+                    }
                 }
             }
         }
