@@ -76,7 +76,7 @@ pub struct Check {
     pub service_id: Text,
     /// The name of the service being checked. Empty for a node-level check.
     pub service_name: Text,
-    /// The tags that the service instance had when the check was registered.
+    /// The tags of the service instance being checked.
     pub service_tags: Box<[Text]>,
     /// The check's type: `ttl`, `http`, `tcp`, `udp`, `script`, `grpc`, `alias`, `maintenance`, or empty.
     pub kind: Text,

@@ -53,3 +53,13 @@ fn with_tag_override_a_catalog_write_changes_only_the_tags() {
         assert_eq!((&*found.tags[0], found.port), ("primary", port));
     }
 }
+
+#[test]
+fn a_check_on_an_external_node_follows_the_tags_of_its_instance() {
+    let mut agent = Agent::start();
+    let checks = vec![("c".into(), check_with("c", "1", Health::Warning, ""))];
+    agent.execute(catalog_write("external", tagged("old"), checks)).unwrap();
+    agent.execute(catalog_write("external", tagged("new"), vec![])).unwrap();
+    let found = agent.published_check("external");
+    assert_eq!((&*found.service_tags[0], found.status), ("new", Health::Warning));
+}

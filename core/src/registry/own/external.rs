@@ -4,6 +4,7 @@ use alloc::string::ToString;
 use alloc::vec::Vec;
 
 use super::LocalRecords;
+use super::register::relabeled_checks;
 use crate::context::Context;
 use crate::lamport::LamportTime;
 use crate::registry::command::{Erase, Erased, RegistryError, Write};
@@ -40,6 +41,18 @@ impl LocalRecords {
             } else if !check.service_id.is_empty() {
                 return Err(RegistryError::NoService(check.service_id.to_string()));
             }
+        }
+        if let Some((id, new)) = &service
+            && let Some(old) =
+                table.get(&Key::new(&self.me, &node, Kind::Service, id)).and_then(Record::service)
+            && (old.name != new.name || old.tags != new.tags)
+        {
+            let others = self.records_about(table, &node).filter(|record| {
+                record.check().is_some_and(|it| it.service_id == *id)
+                    && checks.iter().all(|(id, _)| *id != record.key().id)
+            });
+            let relabeled = relabeled_checks(others, new);
+            checks.extend(relabeled.into_iter().map(|(key, check)| (key.id, check)));
         }
         let write = Write { node, info: Some(info), service, checks };
         let bodies: Vec<(Key, Body)> = write.into_records(&self.me).collect();
