@@ -8,23 +8,31 @@ use super::service::Text;
 
 /// The texts in use: owners, services and tags have few names and many records.
 ///
-/// Unused texts are removed each time the set has doubled, so that the cost of removal
+/// Unused texts are removed each time the set has doubled in length or in bytes, so that the cost of removal
 /// stays constant per text.
 #[derive(Clone, Debug)]
 pub(crate) struct Interner {
     known: HashSet<Text, foldhash::fast::FixedState>,
     /// The number of texts at which unused ones are removed.
     sweep_at: usize,
+    /// Bytes of new texts until then. A few large records that were rejected must not stay behind many small ones.
+    bytes_left: usize,
     empty: Text,
 }
 
 /// Below this many texts, unused ones stay.
 const SWEEP_MIN: usize = 64;
+const SWEEP_BYTES_MIN: usize = 1 << 20;
 
 impl Interner {
     pub(crate) fn new(hash_seed: u64) -> Self {
         let hasher = foldhash::fast::FixedState::with_seed(hash_seed);
-        Interner { known: HashSet::with_hasher(hasher), sweep_at: SWEEP_MIN, empty: Arc::from("") }
+        Interner {
+            known: HashSet::with_hasher(hasher),
+            sweep_at: SWEEP_MIN,
+            bytes_left: SWEEP_BYTES_MIN,
+            empty: Arc::from(""),
+        }
     }
 
     /// The shared copy of this text, which is made if there is none.
@@ -32,7 +40,8 @@ impl Interner {
         if let Some(known) = self.known(text) {
             return known;
         }
-        if self.known.len() >= self.sweep_at {
+        self.bytes_left = self.bytes_left.saturating_sub(text.len());
+        if self.known.len() >= self.sweep_at || self.bytes_left == 0 {
             self.sweep();
         }
         let text = Text::from(text);
@@ -53,6 +62,7 @@ impl Interner {
     fn sweep(&mut self) {
         self.known.retain(|text| Arc::strong_count(text) > 1);
         self.sweep_at = (2 * self.known.len()).max(SWEEP_MIN);
+        self.bytes_left = self.known.iter().map(|text| text.len()).sum::<usize>().max(SWEEP_BYTES_MIN);
         self.known.shrink_to(self.sweep_at);
     }
 }
@@ -81,6 +91,10 @@ mod tests {
             texts.intern(&format!("passing {i}"));
         }
         assert!(texts.known.len() <= 2 * held.len(), "{}", texts.known.len());
+        for i in 0..100 {
+            texts.intern(&format!("{i:02}").repeat(50_000));
+            assert!(texts.known.iter().map(|text| text.len()).sum::<usize>() < 2 << 20);
+        }
         assert!(held.iter().all(|text| Arc::ptr_eq(text, &texts.intern(text))));
     }
 }
