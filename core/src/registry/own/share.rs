@@ -1,7 +1,7 @@
 //! Limits the part of the catalog that one agent can fill, so that a leaking client harms only its own host.
 
 use super::LocalRecords;
-use super::register::check_of;
+use super::register::{check_of, relabeled_checks};
 use crate::config;
 use crate::context::Context;
 use crate::registry::check::{Check, CheckSpec, Health};
@@ -29,7 +29,12 @@ impl LocalRecords {
     ) -> Result<(), RegistryError> {
         let key = |node: &Text, kind, id: &Text| Key::new(&self.me, node, kind, id);
         let instance = |node: &Text, id: &Text, service: &Service| {
-            growth(table, &key(node, Kind::Service, id), &Body::Service(service.clone()))
+            // Each check has a copy of its instance's tags.
+            let checks = self.checks.of_instance(id).filter_map(|id| table.get(&key(node, Kind::Check, id)));
+            let checks =
+                relabeled_checks(checks, service).into_iter().map(|(key, it)| (key, Body::Check(it.into())));
+            let records = checks.chain([(key(node, Kind::Service, id), Body::Service(service.clone()))]);
+            records.map(|(key, body)| growth(table, &key, &body)).sum::<usize>()
         };
         let check = |node: &Text, id: &Text, check: Check| {
             let key = key(node, Kind::Check, id);
