@@ -164,18 +164,23 @@ impl SyncSession {
 
     /// The dialling side of a session that compares all records, with sketches of this key.
     pub(crate) fn compare(table: &mut Table, key: u32) -> Self {
+        Self::compare_eagerly(table, key, SYMBOLS_FIRST)
+    }
+
+    /// The same, with `count` symbols in the hello. More symbols save round trips.
+    pub(crate) fn compare_eagerly(table: &mut Table, key: u32, count: usize) -> Self {
         let baseline = Baseline::new(table, key);
         let mut sketch = table.sketch(key);
-        sketch.grow(SYMBOLS_FIRST, baseline.digests());
+        sketch.grow(count, baseline.digests());
         let mut symbols = Vec::new();
-        sketch.encode(0..SYMBOLS_FIRST, &mut symbols);
+        sketch.encode(0..count, &mut symbols);
         let records = u32::try_from(baseline.len()).unwrap_or(u32::MAX);
         let hello = Frame::Hello { key, records, symbols: &symbols }.encode();
         let role = Role::Dialler { sketch, needed: Vec::new() };
         SyncSession {
             opening: Some(hello),
             includes_absent: key == FULL_KEY,
-            symbols: SYMBOLS_FIRST,
+            symbols: count,
             ..Self::new(role, Phase::Comparing, baseline)
         }
     }

@@ -25,7 +25,7 @@ pub(crate) const SHARED_KEY: u32 = 0;
 /// In a hello, requests the sketch of [`SHARED_KEY`] over all records, including those of absent owners.
 pub(crate) const FULL_KEY: u32 = 1;
 /// Coded symbols in that sketch: enough to find a difference of some 300 records.
-const SYMBOLS_CACHED: usize = 512;
+pub(crate) const SYMBOLS_CACHED: usize = 512;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum MergeResult {

@@ -12,7 +12,7 @@ use crate::registry::gossip::messages;
 use crate::registry::service::Text;
 use crate::registry::state::Registry;
 use crate::registry::sync_session::SyncSession;
-use crate::registry::table::SHARED_KEY;
+use crate::registry::table::{SHARED_KEY, SYMBOLS_CACHED};
 use crate::swim::Swim;
 use crate::swim::joining::streams::Purpose;
 use crate::time::Time;
@@ -23,6 +23,8 @@ use crate::trie::Record as _;
 pub(in crate::registry) const PEERS_MAX: usize = 3;
 /// Maximum number of concurrent sessions. Beyond it, the one that has been silent for longest is closed.
 const SESSIONS_MAX: usize = 8;
+/// Symbols in the first message, enough to find about 40 differences in one round trip.
+const SYMBOLS: usize = 64;
 /// Number of other peers to try when a peer does not respond.
 const RETRIES: u8 = 4;
 /// Number of sessions with which a member without UDP passes on a change.
@@ -53,6 +55,8 @@ pub(in crate::registry) struct Fallback {
     /// The digest of the records when they were last passed on.
     pushed: u64,
     last_push_pull: Time,
+    /// This node has refuted an accusation, but its gossip may not arrive.
+    has_refuted: bool,
     /// Since when this node may have missed changes, without a complete comparison.
     pub(in crate::registry) behind_since: Option<Time>,
 }
@@ -75,6 +79,13 @@ impl Fallback {
 
     fn schedule(&self, cx: &mut Context, gaps: u32) {
         cx.timers.set_unless_earlier(Key::Fallback, cx.now.max(self.last_dial + gap(cx) * gaps));
+    }
+
+    pub(super) fn on_refuted(&mut self, cx: &mut Context) {
+        if cx.now < self.blocked_until {
+            self.has_refuted = true;
+            self.schedule(cx, 1);
+        }
     }
 
     /// Any session has completed.
@@ -145,10 +156,10 @@ impl Registry {
             (fallback.random, fallback.retries) = (fallback.random.max(1), RETRIES);
         }
         // Joins and failures change lookups too, and only a push/pull carries them over TCP.
-        if swim.is_tcp_only(cx)
-            && cx.config.push_pull.interval.is_some()
-            && cx.now.since(fallback.last_push_pull) >= swim.tcp_only_push_pull_interval(cx)
-        {
+        let since = cx.now.since(fallback.last_push_pull);
+        let is_due = swim.is_tcp_only(cx) && since >= swim.tcp_only_push_pull_interval(cx)
+            || since >= gap(cx) && core::mem::take(&mut fallback.has_refuted) && is_blocked;
+        if is_due && cx.config.push_pull.interval.is_some() {
             fallback.last_push_pull = cx.now;
             swim.exchange(cx);
         }
@@ -178,7 +189,11 @@ impl Registry {
             swim.drop_stream(cx, id);
         }
         let Ok(id) = swim.dial(cx, peer.addr(), Purpose::Registry) else { return };
-        sync.sessions.insert(id, SyncSession::compare(table, SHARED_KEY));
+        // On a node that keeps stalling, every round trip costs a pause.
+        let has_stalled =
+            swim.stall.last_stalled(cx.now).is_some_and(|at| cx.now.since(at) < cx.config.stream.timeout);
+        let symbols = if has_stalled { SYMBOLS_CACHED } else { SYMBOLS };
+        sync.sessions.insert(id, SyncSession::compare_eagerly(table, SHARED_KEY, symbols));
         fallback.sessions.insert(id, cx.now);
         fallback.latest = Some((id, peer.identity.name.clone()));
         cx.metrics.registry_syncs += 1;

@@ -150,6 +150,7 @@ impl Registry {
     /// This node was accused, so it may have been cut off: it may have missed gossip, and the others its updates.
     pub(crate) fn on_refuted(&mut self, cx: &mut Context) {
         self.own.regossip_node(&self.table);
+        self.fallback.on_refuted(cx);
         // One session is not enough, because its peer may have been cut off too.
         self.plan_follow_ups(cx);
     }
@@ -188,6 +189,10 @@ impl Registry {
     /// departed members, which ordinary sessions omit. So a few members compare everything with it, needlessly if it
     /// only restarted.
     pub(crate) fn on_owner_returned(&mut self, cx: &mut Context, swim: &Swim, name: &Text) {
+        // A full table may have evicted all of its records.
+        if self.table.head(name).is_none() && swim.members.get(name).is_some_and(|it| it.marked()) {
+            self.catch_up_with(cx, name.clone());
+        }
         if cx.rng.index(swim.members.trie().marked().max(1)) < FULL_SESSIONS {
             self.sync.returned = Some(name.clone());
             plan_sync(cx);

@@ -32,6 +32,8 @@ pub(super) struct Grace {
     seqs: [u32; ACK_WINDOW],
     /// The value of [`received`] at the last ping.
     received: u64,
+    /// A push/pull after ping number [`PINGS_MIN`] has brought no refutation.
+    is_upheld: bool,
     /// Set once the limit is reached. No stall moves it.
     end: Option<Time>,
     /// The next step waits for the socket.
@@ -39,6 +41,11 @@ pub(super) struct Grace {
 }
 
 impl Grace {
+    /// A node without UDP gets no acks, so a peer's state has to show that it has missed nothing.
+    pub(super) const fn on_peer_agrees(&mut self) {
+        self.is_upheld |= self.pings >= PINGS_MIN;
+    }
+
     fn next_ping(&self, config: &Config, has_timed_out: bool) -> Time {
         let interval = ping_interval(config).saturating_mul(if has_timed_out { 1 } else { 3 });
         self.last_ping.map_or(Time::ZERO, |at| at + interval)
@@ -116,7 +123,7 @@ impl Swim {
     fn is_grace_used_up(&self, cx: &Context, grace: &Grace) -> bool {
         // Datagrams are read in order, so an ack for a later ping shows that no response is waiting. So does silence.
         let is_silent = received(cx) == grace.received;
-        let has_caught_up = self.stall.has_ack_after(grace.seqs[0]) || is_silent;
+        let has_caught_up = self.stall.has_ack_after(grace.seqs[0]) || is_silent || grace.is_upheld;
         cx.now >= grace.limit(&cx.config) && grace.pings >= if has_caught_up { PINGS_MIN } else { PINGS_MAX }
     }
 

@@ -239,7 +239,14 @@ impl Swim {
     pub(crate) fn on_stream_ack(&mut self, cx: &mut Context, seq: u32) {
         self.stall.on_ack(seq);
         match self.probing.current.as_mut().filter(|probe| probe.seq == seq) {
-            Some(probe) => probe.acked_by_stream = true,
+            Some(probe) => {
+                probe.acked_by_stream = true;
+                // Missed messages have stretched this probe, and lookups cannot wait until it ends.
+                if self.awareness.score() > 0 {
+                    self.probing.history.tcp_acks = self.probing.history.tcp_acks.max(1);
+                    self.notices.push(Notice::UdpFailed(probe.target.name.clone()));
+                }
+            }
             None => self.on_stream_trial(cx, seq, StreamTrial::Answered),
         }
     }

@@ -7,6 +7,7 @@ use core::time::Duration;
 
 use crate::context::Context;
 use crate::swim::Swim;
+use crate::swim::table::claim::Accusation;
 use crate::swim::table::member::State;
 use crate::swim::table::members::Name;
 
@@ -33,14 +34,23 @@ impl Swim {
         members.find(|it| it.state == State::Alive && it.addr() == addr).map(|it| it.identity.name.clone())
     }
 
-    /// Whether that peer's state for a suspect counts as a confirmation.
+    /// Counts it as a confirmation that such a peer has a suspect in this state.
     ///
     /// A mere suspicion may be an echo of this node's own. It counts once, which leaves about half of the longest timeout,
     /// and only in a cluster that is small enough for a refutation to get around in that time.
-    pub(in crate::swim) fn is_confirmed_by(&self, suspect: &str, state: State) -> bool {
+    pub(in crate::swim) fn confirm_from_state(
+        &mut self,
+        cx: &mut Context,
+        accusation: &Accusation<'_>,
+        state: State,
+    ) {
         let is_small = self.members.known_len() <= 2 * MEMBERS_PER_INTERVAL;
-        self.suspicions
-            .get(suspect)
-            .is_some_and(|it| state == State::Dead || is_small && !it.has_confirmation())
+        let is_current =
+            self.members.known(accusation.node).is_some_and(|it| it.incarnation <= accusation.incarnation);
+        let Some(suspicion) = self.suspicions.get_mut(accusation.node).filter(|_| is_current) else { return };
+        suspicion.grace.on_peer_agrees();
+        if state == State::Dead || is_small && !suspicion.has_confirmation() {
+            self.apply_suspect(cx, accusation);
+        }
     }
 }

@@ -185,9 +185,12 @@ impl Swim {
                     }
                     let accusation = Accusation::new(node.name, &me, node.incarnation);
                     self.apply_suspect(cx, &accusation);
-                    if let Some(from) = peer.as_ref().filter(|_| self.is_confirmed_by(node.name, node.state))
-                    {
-                        self.apply_suspect(cx, &Accusation::new(node.name, from, node.incarnation));
+                    if let Some(from) = &peer {
+                        self.confirm_from_state(
+                            cx,
+                            &Accusation::new(node.name, from, node.incarnation),
+                            node.state,
+                        );
                     }
                 }
             }

@@ -137,14 +137,15 @@ impl RecordHistory {
             self.deleted.entry(owner.clone()).or_default().insert(old.key().clone(), old.stamp());
             return None;
         }
-        if scene.tainted {
+        // A full member first evicts the members that departed before it joined.
+        let dead = matches!(status, Status::Failed | Status::Left);
+        if scene.tainted || dead && scene.issued.capacity.is_full(scene.node) {
             return None;
         }
         let what = format!(
             "the node removed a record that the record's owner never deleted: {}; the owner's status is {status:?}",
             of(old)
         );
-        let dead = matches!(status, Status::Failed | Status::Left);
         let invariant = if dead { "R6 member death" } else { "R1 owner writes" };
         scene.cx.violation(invariant, owner, what)
     }
