@@ -55,6 +55,7 @@ pub(in crate::registry) struct Fallback {
     /// The digest of the records when they were last passed on.
     pushed: u64,
     last_push_pull: Time,
+    last_owner_poll: Time,
     /// This node has refuted an accusation, but its gossip may not arrive.
     has_refuted: bool,
     /// Since when this node may have missed changes, without a complete comparison.
@@ -68,13 +69,17 @@ impl Fallback {
 
     /// Queues a session with this peer.
     pub(in crate::registry) fn add_peer(&mut self, cx: &mut Context, peer: Text) {
+        self.queue(peer);
+        self.schedule(cx, 1);
+    }
+
+    fn queue(&mut self, peer: Text) {
         if !self.peers.contains(&peer) {
             if self.peers.len() == PEERS_MAX {
                 self.peers.pop_front();
             }
             self.peers.push_back(peer);
         }
-        self.schedule(cx, 1);
     }
 
     fn schedule(&self, cx: &mut Context, gaps: u32) {
@@ -154,6 +159,18 @@ impl Registry {
         let is_blocked = fallback.is_blocked(cx, swim);
         if is_blocked && cx.now.since(fallback.last_dial) >= gap(cx) * POLL_GAPS {
             (fallback.random, fallback.retries) = (fallback.random.max(1), RETRIES);
+        }
+        // Other members may have evicted the instances that this node has kept, so only their owner has the changes.
+        let owners = || self.table.dropped().owners();
+        if is_blocked
+            && owners().next().is_some()
+            && cx.now.since(fallback.last_owner_poll) >= gap(cx) * POLL_GAPS
+        {
+            fallback.last_owner_poll = cx.now;
+            if let Some(owner) = owners().nth(cx.rng.index(owners().count())) {
+                fallback.queue(owner.clone());
+                fallback.random = fallback.random.max(2);
+            }
         }
         // Joins and failures change lookups too, and only a push/pull carries them over TCP.
         let since = cx.now.since(fallback.last_push_pull);

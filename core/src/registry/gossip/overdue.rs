@@ -12,6 +12,7 @@ use crate::registry::anti_entropy::fallback::{PEERS_MAX, gap};
 use crate::registry::record::{Key, Kind, Record, Stamp, Update};
 use crate::registry::service::Text;
 use crate::registry::state::Registry;
+use crate::registry::table::MergeResult;
 use crate::swim::Swim;
 use crate::time::Time;
 use crate::timers::Key as Timer;
@@ -80,7 +81,7 @@ impl Registry {
             let is_running = swim.members.get(&key.owner).is_some_and(|owner| owner.marked());
             is_running && run <= it.stamp.generation && table.lacks(key, it.stamp)
         });
-        let (mut holders, mut deletions) = (BTreeSet::new(), Vec::new());
+        let (mut holders, mut outdated) = (BTreeSet::new(), Vec::new());
         for (key, record) in awaited.iter_mut().filter(|(_, it)| it.next <= cx.now) {
             if record.attempts < WAITS.len() {
                 record.attempts += 1;
@@ -94,7 +95,7 @@ impl Registry {
                 && cx.now.since(record.since) >= gap(cx) * OUTDATED_MAX
                 && table.get(key).is_some_and(is_outdated)
             {
-                deletions.push(Update::Delete(key.clone(), record.stamp.just_before()));
+                outdated.push((key.clone(), record.stamp));
             }
         }
         if let Some(next) = awaited.values().map(|it| it.next).min() {
@@ -104,9 +105,14 @@ impl Registry {
             self.request_callback(cx, swim, &holder);
             self.catch_up_with(cx, holder);
         }
-        // Only members that have a record pass its notice on, so the others learn from these deletions.
-        for deletion in deletions {
-            self.merge(cx, deletion.clone());
+        outdated.into_iter().for_each(|(key, stamp)| self.withdraw_outdated(cx, swim, key, stamp));
+    }
+
+    /// Deletes the versions of an instance before `stamp`, on all members. This node cannot pass on the notice of that
+    /// unhealthy version, because it does not have the record.
+    pub(super) fn withdraw_outdated(&mut self, cx: &mut Context, swim: &mut Swim, key: Key, stamp: Stamp) {
+        let deletion = Update::Delete(key, stamp.just_before());
+        if let MergeResult::Applied(_) = self.merge(cx, deletion.clone()) {
             self.broadcast(cx, swim, &deletion, true);
         }
     }

@@ -17,7 +17,7 @@ use crate::event::Event;
 use crate::input::StreamId;
 use crate::registry::anti_entropy::sync::plan_sync;
 use crate::registry::check::Health;
-use crate::registry::record::{Key, Record, Update};
+use crate::registry::record::{Key, Kind, Record, Update};
 use crate::registry::service::Text;
 use crate::registry::state::Registry;
 use crate::registry::sync_session::SyncSession;
@@ -154,7 +154,12 @@ impl Registry {
         for item in items {
             match item {
                 Item::Update(update) => {
-                    if let MergeResult::Applied(_) = self.on_update(cx, swim, from, &update) {
+                    let evicted = self.table.dropped().stamp_of(update.key());
+                    let merged = self.on_update(cx, swim, from, &update);
+                    // Other members may still have the previous version.
+                    let is_relayed =
+                        merged == MergeResult::Full && evicted.is_some_and(|it| it < update.stamp());
+                    if is_relayed || matches!(merged, MergeResult::Applied(_)) {
                         self.apply_cancellation(cx, &update);
                         if is_batchable(update.key()) {
                             self.batches.on_change(cx);
@@ -230,7 +235,11 @@ impl Registry {
     }
 
     /// A member advertises a record that is too large to gossip.
-    fn on_notice(&mut self, cx: &mut Context, swim: &Swim, notice: Notice) {
+    fn on_notice(&mut self, cx: &mut Context, swim: &mut Swim, notice: Notice) {
+        let is_evicted = self.table.dropped().stamp_of(&notice.key).is_some_and(|it| it < notice.stamp);
+        if is_evicted && notice.key.kind == Kind::Service && notice.stamp.health() == Some(Health::Critical) {
+            return self.withdraw_outdated(cx, swim, notice.key, notice.stamp);
+        }
         let known = !self.table.lacks(&notice.key, notice.stamp);
         let of_others = notice.key.owner != swim.me && notice.holder != swim.me;
         let holder = swim.members.get(&notice.holder);

@@ -78,7 +78,7 @@ impl Dropped {
     }
 
     /// The version of this key that was evicted.
-    pub(super) fn stamp_of(&self, key: &Key) -> Option<Stamp> {
+    pub(crate) fn stamp_of(&self, key: &Key) -> Option<Stamp> {
         Some(self.evicted.get(&key.owner)?.get(&key.topic(self.seed))?.stamp)
     }
 
