@@ -68,8 +68,6 @@ pub(crate) struct LocalRecords {
     pub(crate) new_instance: Option<Stamp>,
     /// A check in the outbox has started to fail.
     pub(crate) has_new_failure: bool,
-    /// The checks in the outbox that have a new status and long output.
-    pub(crate) long_results: Vec<Record>,
     /// Updates that are not gossiped yet.
     pub(crate) outbox: Vec<Update>,
     /// Keys whose latest state is not on disk yet.
@@ -121,7 +119,6 @@ impl LocalRecords {
             health: HealthIndex::default(),
             new_instance: None,
             has_new_failure: false,
-            long_results: Vec::new(),
             outbox: Vec::new(),
             unsaved: BTreeSet::new(),
             configured: BTreeSet::new(),
@@ -312,9 +309,6 @@ impl LocalRecords {
         if before.is_some() && record.key().node == self.me {
             let (status, output) = (check.status, check.output.clone());
             self.check_events.push(Event::CheckChanged { check: record.key().id.clone(), status, output });
-        }
-        if check.has_long_output() {
-            self.long_results.push(record.clone());
         }
         if check.status != Health::Passing {
             // Nobody is using an instance that has just been created.

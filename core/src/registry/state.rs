@@ -353,7 +353,6 @@ impl Registry {
     /// Takes out the changes that are not gossiped yet.
     pub(crate) fn take_outbox(&mut self) -> Vec<Update> {
         (self.own.new_instance, self.own.has_new_failure) = (None, false);
-        self.own.long_results.clear();
         core::mem::take(&mut self.own.outbox)
     }
 }

@@ -2,14 +2,13 @@
 //! it can be fetched.
 
 use alloc::boxed::Box;
-use alloc::vec::Vec;
 use core::net::SocketAddr;
 
 use bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::batches::is_batchable;
-use super::messages::{self, BATCH, HEADER_LEN, Item, Notice, SUBMISSION, UPDATES};
+use super::messages::{self, BATCH, Item, Notice, SUBMISSION, UPDATES};
 use super::status;
 use crate::context::Context;
 use crate::error::Refusal;
@@ -59,19 +58,12 @@ impl Registry {
     }
 
     fn send_outbox(&mut self, cx: &mut Context, swim: &mut Swim) {
-        // A status must not wait until its output has been fetched.
-        let is_large =
-            |it: &&Record| HEADER_LEN + Update::Put((*it).clone()).encoded_len() > swim.message_max(cx);
-        let large = self.own.long_results.iter().filter(is_large);
-        let previews: Vec<Update> =
-            large.filter_map(|it| status::preview(self.table.seed(), it)).map(Update::Put).collect();
         let is_urgent = self.own.has_new_failure;
-        let mut updates = self.take_outbox();
-        if !previews.is_empty() {
-            updates.extend(previews);
-            updates.sort_by_key(Update::stamp);
+        let updates = self.take_outbox();
+        for update in &updates {
+            let preview = status::preview(self.table.seed(), update);
+            preview.iter().chain([update]).for_each(|it| cx.trace(|| written(it)));
         }
-        updates.iter().for_each(|update| cx.trace(|| written(update)));
         if is_urgent || !self.submit(cx, swim, &updates) {
             // Earlier changes leave first.
             self.flush_batches(cx, swim);
@@ -106,6 +98,11 @@ impl Registry {
         }
         let (max, topic) = (swim.message_max(cx), update.key().topic(self.table.seed()));
         let bytes = swim.packets.encode(|out| messages::encode_update(update, out));
+        if bytes.len() > max
+            && let Some(preview) = status::preview(self.table.seed(), update)
+        {
+            self.broadcast(cx, swim, &preview, first);
+        }
         // A notice names the member that sends it; the update is the same.
         let id = id_of_message(&bytes);
         // What the first sync brings is old to everyone else.

@@ -20,11 +20,19 @@ pub(super) fn can_describe(record: &Record) -> bool {
     !record.key().is_property() && !record.check().is_some_and(Check::has_long_output)
 }
 
-/// A version of a check with short output, which its owner sends ahead of the full one.
-pub(super) fn preview(seed: u64, record: &Record) -> Option<Record> {
-    let body = Body::Check(record.check()?.with_short_output().into());
+/// A version of a check with the start of its long output, which goes ahead so that the status need not wait for a fetch.
+/// Every member derives the same one. An older owner leaves no stamp free for it.
+pub(super) fn preview(seed: u64, update: &Update) -> Option<Update> {
+    let Update::Put(record) = update else { return None };
+    let check = record.check().filter(|it| it.has_long_output() && record.stamp().health().is_some())?;
     // The stamp in between is for the copy that a full member keeps.
-    Some(Record::of(seed, record.key().clone(), record.stamp().just_before().just_before(), body))
+    let stamp = record.stamp().just_before().just_before();
+    Some(Update::Put(Record::of(
+        seed,
+        record.key().clone(),
+        stamp,
+        Body::Check(check.with_short_output().into()),
+    )))
 }
 
 fn fingerprint(record: &Record) -> u64 {
