@@ -72,7 +72,7 @@ impl Node {
             }
             Notice::Learned(name) => registry.iter_mut().for_each(|it| it.on_member_learned(cx, swim, &name)),
             Notice::Erased(name) => registry.iter_mut().for_each(|it| it.on_member_erased(&name)),
-            Notice::Refuted => registry.iter_mut().for_each(|it| it.on_refuted(cx)),
+            Notice::Refuted => registry.iter_mut().for_each(|it| it.on_refuted(cx, swim)),
             Notice::OwnNameClaimed => {
                 deferred.on_name_taken(cx);
                 swim.on_rival_alive();

@@ -106,8 +106,8 @@ pub(crate) enum Notice {
     ConflictResolved(Name),
     /// A join has succeeded or failed.
     JoinEnded(JoinOutcome),
-    /// A member has answered a probe only over TCP.
-    UdpFailed(Name),
+    /// A probe got no response over UDP. Has the target's name if it answered over TCP.
+    UdpFailed(Option<Name>),
     /// Repeated requests for a message that this member has advertised got no response.
     RepairFailed(Name),
     /// A stream of the registry has failed.

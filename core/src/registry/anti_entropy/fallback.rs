@@ -31,12 +31,15 @@ const RETRIES: u8 = 4;
 const PUSHES: u8 = 4;
 /// Such a member looks for changes after this many gaps.
 const POLL_GAPS: u32 = 3;
-/// UDP counts as blocked for up to this many probe intervals after a probe that only TCP answered.
-const BLOCKED_PROBES: u32 = 10;
 
 /// Minimum time between two sessions: 250 ms in the LAN profile.
 pub(in crate::registry) fn gap(cx: &Context) -> Duration {
     (cx.config.gossip.interval * 5 / 4).max(Duration::from_millis(100))
+}
+
+/// Whether a probe has put UDP in doubt since it last worked reliably.
+fn is_udp_blocked(swim: &Swim) -> bool {
+    swim.probing.history.tcp_acks > 0 && swim.others_alive()
 }
 
 #[derive(Clone, Debug, Default)]
@@ -51,7 +54,6 @@ pub(in crate::registry) struct Fallback {
     /// The latest session, until it has completed or has had one gap to get a response.
     latest: Option<(StreamId, Text)>,
     last_dial: Time,
-    blocked_until: Time,
     /// The digest of the records when they were last passed on.
     pushed: u64,
     last_push_pull: Time,
@@ -63,10 +65,6 @@ pub(in crate::registry) struct Fallback {
 }
 
 impl Fallback {
-    fn is_blocked(&self, cx: &Context, swim: &Swim) -> bool {
-        cx.now < self.blocked_until && swim.probing.history.tcp_acks > 0
-    }
-
     /// Queues a session with this peer.
     pub(in crate::registry) fn add_peer(&mut self, cx: &mut Context, peer: Text) {
         self.queue(peer);
@@ -86,8 +84,8 @@ impl Fallback {
         cx.timers.set_unless_earlier(Key::Fallback, cx.now.max(self.last_dial + gap(cx) * gaps));
     }
 
-    pub(super) fn on_refuted(&mut self, cx: &mut Context) {
-        if cx.now < self.blocked_until {
+    pub(super) fn on_refuted(&mut self, cx: &mut Context, swim: &Swim) {
+        if is_udp_blocked(swim) {
             self.has_refuted = true;
             self.schedule(cx, 1);
         }
@@ -117,18 +115,18 @@ impl Registry {
         }
     }
 
-    /// A peer has answered a probe over TCP, but neither directly nor indirectly over UDP.
-    pub(crate) fn on_udp_failed(&mut self, cx: &mut Context, swim: &Swim, peer: Text) {
-        let (fallback, interval) = (&mut self.fallback, cx.config.probe.interval);
-        fallback.blocked_until = cx.now + interval.saturating_mul(BLOCKED_PROBES);
-        fallback.schedule(cx, 1);
-        self.on_repair_failed(cx, swim, peer);
+    /// A probe got no response over UDP. `peer` has answered it over TCP.
+    pub(crate) fn on_udp_failed(&mut self, cx: &mut Context, swim: &Swim, peer: Option<Text>) {
+        self.fallback.schedule(cx, 1);
+        if let Some(peer) = peer {
+            self.on_repair_failed(cx, swim, peer);
+        }
     }
 
     /// Passes on any change to the records, if this node's gossip may not arrive.
     pub(in crate::registry) fn push_if_udp_is_blocked(&mut self, cx: &mut Context, swim: &Swim) {
         let (fallback, digest) = (&mut self.fallback, self.table.records().digest());
-        if !fallback.is_blocked(cx, swim) {
+        if !is_udp_blocked(swim) {
             fallback.pushed = digest;
         } else if core::mem::replace(&mut fallback.pushed, digest) != digest {
             (fallback.random, fallback.retries) = (PUSHES, RETRIES);
@@ -156,7 +154,7 @@ impl Registry {
             self.request_callback(cx, swim, &peer);
         }
         let fallback = &mut self.fallback;
-        let is_blocked = fallback.is_blocked(cx, swim);
+        let is_blocked = is_udp_blocked(swim);
         if is_blocked && cx.now.since(fallback.last_dial) >= gap(cx) * POLL_GAPS {
             (fallback.random, fallback.retries) = (fallback.random.max(1), RETRIES);
         }

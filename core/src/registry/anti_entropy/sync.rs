@@ -148,16 +148,16 @@ impl Registry {
     }
 
     /// This node was accused, so it may have been cut off: it may have missed gossip, and the others its updates.
-    pub(crate) fn on_refuted(&mut self, cx: &mut Context) {
+    pub(crate) fn on_refuted(&mut self, cx: &mut Context, swim: &Swim) {
         self.own.regossip_node(&self.table);
-        self.fallback.on_refuted(cx);
+        self.fallback.on_refuted(cx, swim);
         // One session is not enough, because its peer may have been cut off too.
         self.plan_follow_ups(cx);
     }
 
     /// Catches up on what this node neither sent nor received while its name was in doubt.
     pub(crate) fn on_own_name_confirmed(&mut self, cx: &mut Context, swim: &mut Swim) {
-        self.on_refuted(cx);
+        self.on_refuted(cx, swim);
         self.on_sync_tick(cx, swim);
     }
 

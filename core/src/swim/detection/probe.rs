@@ -12,12 +12,12 @@ use smallvec::SmallVec;
 use crate::context::Context;
 use crate::error::Refusal;
 use crate::evidence::StreamTrial;
+use crate::swim::Swim;
 use crate::swim::detection::probe_state::{FORWARDS_MAX, ForwardedPing, Probe, RoundTrip};
 use crate::swim::detection::restart::is_restarting;
 use crate::swim::table::claim::Accusation;
 use crate::swim::table::member::{Incarnation, Member, State};
 use crate::swim::table::members::Name;
-use crate::swim::{Notice, Swim};
 use crate::timers::{Key, Tick};
 use crate::trace::{Decision, ProbeResult};
 use crate::trouble_log::ProbeOutcome;
@@ -195,7 +195,7 @@ impl Swim {
         if probe.acked_by_stream {
             cx.metrics.probes_by_stream += 1;
             self.probing.history.tcp_acks = self.probing.history.tcp_acks.saturating_add(1);
-            self.notices.push(Notice::UdpFailed(probe.target.name.clone()));
+            self.doubt_udp(cx, Some(probe.target.name.clone()));
             cx.trouble_log.probed(cx.now, &probe.target.name, ProbeOutcome::ByStream);
             self.awareness.on_success(cx);
             return self.probe_ended(cx, probe, ProbeResult::AckedByStream);
@@ -211,6 +211,10 @@ impl Swim {
         // A refusal is an answer, and it came before the nacks were due.
         if !probe.is_refused {
             self.awareness.on_missed(cx, missed.into_iter().map(Some));
+        }
+        // If every helper is silent too, this node's own UDP may be blocked. Its next targets may not accept TCP either.
+        if expected > 1 && nacks == 0 && !probe.is_refused {
+            self.doubt_udp(cx, None);
         }
         let flag = probe.is_refused.then_some(Flag::Closed);
         self.probe_ended(cx, probe, ProbeResult::Failed { nacks, expected });
@@ -243,8 +247,8 @@ impl Swim {
                 probe.acked_by_stream = true;
                 // Missed messages have stretched this probe, and lookups cannot wait until it ends.
                 if self.awareness.score() > 0 {
-                    self.probing.history.tcp_acks = self.probing.history.tcp_acks.max(1);
-                    self.notices.push(Notice::UdpFailed(probe.target.name.clone()));
+                    let peer = probe.target.name.clone();
+                    self.doubt_udp(cx, Some(peer));
                 }
             }
             None => self.on_stream_trial(cx, seq, StreamTrial::Answered),

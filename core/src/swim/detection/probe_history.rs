@@ -18,7 +18,7 @@ pub(crate) struct ProbeHistory {
     counts: [(u8, u8); INTERVALS],
     /// Consecutive probes that were answered in time, as evidence that the network loses no packets.
     pub(crate) timely_acks: u8,
-    /// Number of probes that only TCP has answered since UDP last worked reliably.
+    /// Number of probes that only TCP has answered since UDP last worked reliably. At least 1 while UDP is in doubt.
     pub(crate) tcp_acks: u8,
 }
 

@@ -6,10 +6,10 @@ use core::net::SocketAddr;
 use core::time::Duration;
 
 use crate::context::Context;
-use crate::swim::Swim;
 use crate::swim::table::claim::Accusation;
 use crate::swim::table::member::State;
 use crate::swim::table::members::Name;
+use crate::swim::{Notice, Swim};
 
 /// Number of member records per probe interval that such a node fetches while it suspects nobody.
 const MEMBERS_PER_INTERVAL: usize = 64;
@@ -17,6 +17,14 @@ const MEMBERS_PER_INTERVAL: usize = 64;
 const SUSPICION_SPEEDUP: usize = 4;
 
 impl Swim {
+    /// Has the registry fall back to TCP until UDP works reliably. `peer` has answered over TCP.
+    pub(super) fn doubt_udp(&mut self, cx: &Context, peer: Option<Name>) {
+        if cx.config.registry.enabled {
+            self.probing.history.tcp_acks = self.probing.history.tcp_acks.max(1);
+            self.notices.push(Notice::UdpFailed(peer));
+        }
+    }
+
     pub(crate) fn tcp_only_push_pull_interval(&self, cx: &Context) -> Duration {
         let idle = self.members.known_len().div_ceil(MEMBERS_PER_INTERVAL).max(2);
         let intervals = if self.suspicions.len() > 0 { idle.div_ceil(SUSPICION_SPEEDUP) } else { idle };
