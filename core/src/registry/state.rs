@@ -83,6 +83,8 @@ pub(super) struct Sync {
     pub(super) follow_ups: u32,
     /// Ring successors that are owed a session, because this node has more new records than it could gossip.
     pub(super) pushes: Vec<SocketAddr>,
+    /// This node has gossiped its node record, instead of leaving that to the first session.
+    pub(super) has_sent_node: bool,
     /// A session has been put off because of a large transfer.
     pub(super) has_postponed: bool,
     /// This node is its own only seed and no cluster has found it, so it has nothing to fetch.

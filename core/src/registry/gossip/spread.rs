@@ -49,8 +49,7 @@ impl Registry {
             self.plan_pushes(cx, swim);
         }
         // Peers still have the passing results, and serve them again as soon as they learn that this node is back.
-        if !self.own.unannounced.is_empty() && swim.others_with_registry() > 0 && !swim.own_name.is_in_doubt()
-        {
+        if !self.own.unannounced.is_empty() && can_gossip(swim) {
             let keys = core::mem::take(&mut self.own.unannounced);
             self.broadcast_latest(cx, swim, keys);
         }
@@ -63,6 +62,15 @@ impl Registry {
         for update in &updates {
             let preview = status::preview(self.table.seed(), update);
             preview.iter().chain([update]).for_each(|it| cx.trace(|| written(it)));
+        }
+        // Peers withhold an instance until they have its node record, which usually comes with the first session.
+        if !self.sync.compared
+            && !self.sync.has_sent_node
+            && can_gossip(swim)
+            && updates.iter().map(Update::key).any(|key| key.kind == Kind::Service && key.node == key.owner)
+        {
+            self.sync.has_sent_node = true;
+            self.broadcast_latest(cx, swim, [self.own.key(Kind::Node, "")]);
         }
         if is_urgent || !self.submit(cx, swim, &updates) {
             // Earlier changes leave first.
@@ -93,7 +101,7 @@ impl Registry {
         update: &Update,
         first: bool,
     ) {
-        if swim.others_with_registry() == 0 || swim.own_name.is_in_doubt() {
+        if !can_gossip(swim) {
             return;
         }
         let (max, topic) = (swim.message_max(cx), update.key().topic(self.table.seed()));
@@ -397,6 +405,10 @@ fn is_new_failure(old: Option<&Record>, update: &Update) -> bool {
     let health =
         |it: &Record| it.check().map(|check| check.status).or(it.stamp().health()).unwrap_or(Health::Passing);
     health(new) > health(old)
+}
+
+fn can_gossip(swim: &Swim) -> bool {
+    swim.others_with_registry() > 0 && !swim.own_name.is_in_doubt()
 }
 
 fn is_held_back(swim: &Swim, owner: &str) -> bool {
