@@ -55,10 +55,11 @@ fn what_stands_in_files_is_registered_and_followed() {
     write(dir.path(), "b.json", &json!({ "services": list }));
     agent.signal("HUP");
     let began = std::time::Instant::now();
-    while ports(addr) != json!({"web": 80, "db": 5433, "new": 2, "mine": 7}) {
-        assert!(began.elapsed() < Duration::from_secs(60), "{}", ports(addr));
+    while ports(addr) != json!({"web": 80, "db": 5433, "new": 2, "mine": 7})
+        || checks(addr) != ["service:web"]
+    {
+        assert!(began.elapsed() < Duration::from_secs(60), "{} {:?}", ports(addr), checks(addr));
     }
-    assert_eq!(checks(addr), ["service:web"]);
     let found = request(addr, "GET", "/v1/agent/checks", "").json();
     assert_eq!(found["service:web"]["Output"], json!("fine"), "what did not change was left alone");
 
