@@ -82,3 +82,26 @@ fn a_transaction_never_offers_a_critical_instance() {
         assert_eq!(request(addr, "GET", "/v1/agent/checks", "").json().as_object().unwrap().len(), count);
     }
 }
+
+#[test]
+fn a_transaction_replaces_checks_without_offering_their_instances() {
+    let dir = tempfile::tempdir().unwrap();
+    let agent = start_alpha(dir.path(), &["-http-addr=127.0.0.1:0", "-data-dir=data"]);
+    let addr = agent.shown("HTTP addr");
+    let check =
+        |name, n| json!({"Node": "db", "CheckID": format!("{name}{n}"), "ServiceID": format!("web{n}")});
+    for n in 0..30 {
+        let service = json!({"ID": format!("web{n}"), "Service": "web"});
+        let body = json!({"Node": "db", "Address": "10.0.0.1", "Service": service, "Check": check("old", n)});
+        put(addr, "/v1/catalog/register", &body);
+    }
+    let all = |verb, name| (0..30).map(move |n| json!({"Check": {"Verb": verb, "Check": check(name, n)}}));
+    for new in ["old", "new"] {
+        assert_never_passing(addr, || {
+            put(addr, super::TXN, &all("delete", "old").chain(all("set", new)).collect())
+        });
+        let checks = request(addr, "GET", "/v1/health/node/db", "").json();
+        let is_new = |it: &Value| it["CheckID"].as_str().unwrap().starts_with(new);
+        assert_eq!(Vec::from_iter(checks.as_array().unwrap().iter().map(is_new)), [true; 30]);
+    }
+}

@@ -13,7 +13,7 @@ use tidings_agent_store::transaction::{Kind, Step, Transaction};
 use tidings_agent_web::request::Request;
 use tidings_agent_web::response::{Body, Response};
 use tidings_core::registry::catalog::{Catalog, Node};
-use tidings_core::registry::command::{Erase, Erased, RegistryCommand, RegistryError};
+use tidings_core::registry::command::{Erase, Erased, RegistryCommand, RegistryError, Write};
 
 use super::registration::{read_erase, read_write};
 use crate::consul::agent::services::{refusal, run_command};
@@ -150,8 +150,8 @@ async fn carry_out(
     let mut commands = batches(&steps).map(command).collect::<Result<VecDeque<_>, _>>()?;
     for now in batches(&steps) {
         let next = commands.pop_front().flatten();
-        let next = next.and_then(|it| keep_checked(it, commands.iter().flatten(), &api.catalog.snapshot()));
-        if let Some(command) = next {
+        let next = next.map(|it| keep_checked(it, commands.iter().flatten(), &api.catalog.snapshot()));
+        for command in next.unwrap_or_default() {
             let answer = run_command(api, caller, command).await;
             if !matches!(answer.body, Body::Empty) {
                 return Err(answer);
@@ -174,13 +174,17 @@ async fn carry_out(
     Ok(results)
 }
 
-/// Adjusts a command so that an instance does not look healthy until the `later` commands have run. An instance is written
-/// together with its checks. Returns `None` for the removal of a check that will be removed with its instance or node.
+/// The commands to run in place of one, so that an instance does not look healthy until the `later` commands have run.
+///
+/// An instance is written together with its checks. A check stays until its replacement is written, or until its instance
+/// or node is removed.
 fn keep_checked<'a>(
     mut command: RegistryCommand,
     later: impl Iterator<Item = &'a RegistryCommand>,
     catalog: &Catalog,
-) -> Option<RegistryCommand> {
+) -> Vec<RegistryCommand> {
+    let mut replacements = Vec::new();
+    let instance_of = |node: &str, id: &str| Some(catalog.check(catalog.node(node)?, id)?.service_id.clone());
     for later in later {
         match (&mut command, later) {
             (RegistryCommand::Write(write), RegistryCommand::Write(later)) if write.node == later.node => {
@@ -193,17 +197,33 @@ fn keep_checked<'a>(
                 RegistryCommand::Erase(Erase { node, what: Erased::Check(id) }),
                 RegistryCommand::Erase(later),
             ) if *node == later.node => {
-                let check = catalog.node(node).and_then(|node| catalog.check(node, id));
-                if later.what == Erased::Node
-                    || check.is_some_and(|it| later.what == Erased::Service(it.service_id.clone()))
-                {
-                    return None;
+                let instance = instance_of(node, id).map(Erased::Service);
+                if later.what == Erased::Node || instance.as_ref() == Some(&later.what) {
+                    return Vec::new();
+                }
+            }
+            (
+                RegistryCommand::Erase(Erase { node, what: Erased::Check(id) }),
+                RegistryCommand::Write(later),
+            ) if *node == later.node => {
+                let instance = instance_of(node, id);
+                let its = later.checks.iter().filter(|(_, it)| Some(&it.service_id) == instance.as_ref());
+                let checks: Vec<_> = its.cloned().collect();
+                // On an agent, a write would keep the old check's TTL or probe.
+                let is_external = catalog.node(node).is_some_and(|it| it.membership().is_none());
+                if is_external && checks.iter().any(|(new, _)| new == id) {
+                    return Vec::new();
+                }
+                if checks.iter().all(|(new, _)| new != id) && !checks.is_empty() {
+                    let write = Write { node: node.clone(), info: None, service: None, checks };
+                    replacements.push(RegistryCommand::Write(write));
                 }
             }
             _ => {}
         }
     }
-    Some(command)
+    replacements.push(command);
+    replacements
 }
 
 /// The operations in groups, each of which is one command.
