@@ -16,7 +16,7 @@ const READER: HostId = 1;
 const FAULT_LASTS: Duration = secs(30);
 
 /// Text that compression cannot shrink.
-fn noise(seed: u64, len: usize) -> String {
+pub(super) fn noise(seed: u64, len: usize) -> String {
     random_bytes(&mut draw(seed), len).into_iter().map(|byte| char::from(b'!' + byte % 94)).collect()
 }
 
@@ -38,7 +38,7 @@ fn no_udp(from: Option<HostId>, to: Option<HostId>) -> FaultKind {
     FaultKind::Block { datagrams: true, streams: false, links: links(from, to) }
 }
 
-fn no_tcp(from: Option<HostId>, to: Option<HostId>) -> FaultKind {
+pub(super) fn no_tcp(from: Option<HostId>, to: Option<HostId>) -> FaultKind {
     FaultKind::Block { datagrams: false, streams: true, links: links(from, to) }
 }
 
@@ -126,5 +126,14 @@ fn a_member_that_cannot_fetch_an_instance_says_so_and_drops_it_when_it_fails() {
     assert_eq!(cluster.run(secs(3)).health(READER, OWNER, "web"), None);
     report(cluster.run(FAULT_LASTS), OWNER, "web", Health::Passing, 10);
     assert!(cluster.run(secs(3)).all_hold_health(OWNER, "web", Some(Health::Passing)));
+    assert_eq!(node(&cluster, READER).catalog_status().stale_for, None);
+}
+
+#[test]
+fn a_member_without_any_path_reports_a_stale_catalog() {
+    let mut cluster = start(20, 1, 10, &no_udp(None, Some(READER)));
+    cluster.trouble(10 * FAULT_LASTS, no_tcp(None, None)).run(secs(25));
+    assert!(node(&cluster, READER).catalog_status().stale_for > Some(secs(10)));
+    cluster.run(12 * FAULT_LASTS);
     assert_eq!(node(&cluster, READER).catalog_status().stale_for, None);
 }

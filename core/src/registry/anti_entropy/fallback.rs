@@ -17,7 +17,6 @@ use crate::swim::Swim;
 use crate::swim::joining::streams::Purpose;
 use crate::time::Time;
 use crate::timers::Key;
-use crate::trie::Record as _;
 
 /// Maximum number of peers that wait for a session. The latest are kept, because they have the earlier changes too.
 pub(in crate::registry) const PEERS_MAX: usize = 3;
@@ -61,7 +60,9 @@ pub(in crate::registry) struct Fallback {
     /// This node has refuted an accusation, but its gossip may not arrive.
     has_refuted: bool,
     /// Since when this node may have missed changes, without a complete comparison.
-    pub(in crate::registry) behind_since: Option<Time>,
+    pub(super) behind_since: Option<Time>,
+    /// The first failure of UDP since it last worked reliably, and since the last complete comparison.
+    udp_failed_at: Option<Time>,
 }
 
 impl Fallback {
@@ -95,7 +96,27 @@ impl Fallback {
     pub(super) fn on_completed(&mut self, id: StreamId, session: &SyncSession) {
         self.latest.take_if(|(latest, _)| *latest == id);
         if session.is_comparison() {
-            self.behind_since = None;
+            self.on_caught_up();
+        }
+    }
+
+    pub(super) const fn on_caught_up(&mut self) {
+        (self.behind_since, self.udp_failed_at) = (None, None);
+    }
+
+    /// Since when this node has had reason to think that it misses changes.
+    pub(in crate::registry) fn stale_since(&self) -> Option<Time> {
+        self.behind_since.into_iter().chain(self.udp_failed_at).min()
+    }
+
+    /// Joins and failures change lookups too, and only a push/pull carries them over TCP.
+    fn push_pull_if_due(&mut self, cx: &mut Context, swim: &mut Swim) {
+        let since = cx.now.since(self.last_push_pull);
+        let is_due = swim.is_tcp_only(cx) && since >= swim.tcp_only_push_pull_interval(cx)
+            || since >= gap(cx) && core::mem::take(&mut self.has_refuted) && is_udp_blocked(swim);
+        if is_due && cx.config.push_pull.interval.is_some() {
+            self.last_push_pull = cx.now;
+            swim.exchange(cx);
         }
     }
 }
@@ -109,7 +130,7 @@ impl Registry {
 
     /// A peer has advertised an update, but its responses to the requests for it keep getting lost.
     pub(crate) fn on_repair_failed(&mut self, cx: &mut Context, swim: &Swim, peer: Text) {
-        if swim.members.get(&peer).is_some_and(|it| it.marked()) {
+        if swim.members.with_registry(&peer).is_some() {
             self.fallback.behind_since.get_or_insert(cx.now);
             self.catch_up_with(cx, peer);
         }
@@ -117,6 +138,7 @@ impl Registry {
 
     /// A probe got no response over UDP. `peer` has answered it over TCP.
     pub(crate) fn on_udp_failed(&mut self, cx: &mut Context, swim: &Swim, peer: Option<Text>) {
+        self.fallback.udp_failed_at.get_or_insert(cx.now);
         self.fallback.schedule(cx, 1);
         if let Some(peer) = peer {
             self.on_repair_failed(cx, swim, peer);
@@ -127,7 +149,7 @@ impl Registry {
     pub(in crate::registry) fn push_if_udp_is_blocked(&mut self, cx: &mut Context, swim: &Swim) {
         let (fallback, digest) = (&mut self.fallback, self.table.records().digest());
         if !is_udp_blocked(swim) {
-            fallback.pushed = digest;
+            (fallback.pushed, fallback.udp_failed_at) = (digest, None);
         } else if core::mem::replace(&mut fallback.pushed, digest) != digest {
             (fallback.random, fallback.retries) = (PUSHES, RETRIES);
             fallback.schedule(cx, 1);
@@ -136,7 +158,7 @@ impl Registry {
 
     /// Asks a peer to open a session, because firewalls often block connections in only one direction.
     pub(in crate::registry) fn request_callback(&self, cx: &mut Context, swim: &mut Swim, peer: &str) {
-        if let Some(peer) = swim.members.get(peer).filter(|it| it.marked()).map(|it| it.identity.clone()) {
+        if let Some(peer) = swim.members.with_registry(peer).map(|it| it.identity.clone()) {
             swim.send_to_member(cx, &peer, &messages::callback_request(&self.own.me));
         }
     }
@@ -145,39 +167,13 @@ impl Registry {
         if swim.leaving || swim.own_name.is_in_doubt() {
             return;
         }
-        if let Some((id, peer)) = self.fallback.latest.take()
-            && self.sync.sessions.get(&id).is_none_or(|session| session.peer.is_none())
-            && self.fallback.retries > 0
-        {
-            self.fallback.retries -= 1;
-            self.fallback.random = self.fallback.random.max(1);
-            self.request_callback(cx, swim, &peer);
+        self.retry_unanswered_session(cx, swim);
+        let is_blocked = is_udp_blocked(swim);
+        if is_blocked {
+            self.plan_polls(cx);
         }
         let fallback = &mut self.fallback;
-        let is_blocked = is_udp_blocked(swim);
-        if is_blocked && cx.now.since(fallback.last_dial) >= gap(cx) * POLL_GAPS {
-            (fallback.random, fallback.retries) = (fallback.random.max(1), RETRIES);
-        }
-        // Other members may have evicted the instances that this node has kept, so only their owner has the changes.
-        let owners = || self.table.dropped().owners();
-        if is_blocked
-            && owners().next().is_some()
-            && cx.now.since(fallback.last_owner_poll) >= gap(cx) * POLL_GAPS
-        {
-            fallback.last_owner_poll = cx.now;
-            if let Some(owner) = owners().nth(cx.rng.index(owners().count())) {
-                fallback.queue(owner.clone());
-                fallback.random = fallback.random.max(2);
-            }
-        }
-        // Joins and failures change lookups too, and only a push/pull carries them over TCP.
-        let since = cx.now.since(fallback.last_push_pull);
-        let is_due = swim.is_tcp_only(cx) && since >= swim.tcp_only_push_pull_interval(cx)
-            || since >= gap(cx) && core::mem::take(&mut fallback.has_refuted) && is_blocked;
-        if is_due && cx.config.push_pull.interval.is_some() {
-            fallback.last_push_pull = cx.now;
-            swim.exchange(cx);
-        }
+        fallback.push_pull_if_due(cx, swim);
         if fallback.random > 0 || !fallback.peers.is_empty() {
             (fallback.random, fallback.last_dial) = (fallback.random.saturating_sub(1), cx.now);
             fallback.schedule(cx, 1);
@@ -187,11 +183,39 @@ impl Registry {
         }
     }
 
+    fn retry_unanswered_session(&mut self, cx: &mut Context, swim: &mut Swim) {
+        if let Some((id, peer)) = self.fallback.latest.take()
+            && self.sync.sessions.get(&id).is_none_or(|session| session.peer.is_none())
+            && self.fallback.retries > 0
+        {
+            self.fallback.retries -= 1;
+            self.fallback.random = self.fallback.random.max(1);
+            self.request_callback(cx, swim, &peer);
+        }
+    }
+
+    /// Plans the sessions with which a member without UDP looks for changes.
+    fn plan_polls(&mut self, cx: &mut Context) {
+        let fallback = &mut self.fallback;
+        if cx.now.since(fallback.last_dial) >= gap(cx) * POLL_GAPS {
+            (fallback.random, fallback.retries) = (fallback.random.max(1), RETRIES);
+        }
+        // Other members may have evicted the instances that this node has kept, so only their owner has the changes.
+        let owners = || self.table.dropped().owners();
+        if owners().next().is_some() && cx.now.since(fallback.last_owner_poll) >= gap(cx) * POLL_GAPS {
+            fallback.last_owner_poll = cx.now;
+            if let Some(owner) = owners().nth(cx.rng.index(owners().count())) {
+                fallback.queue(owner.clone());
+                fallback.random = fallback.random.max(2);
+            }
+        }
+    }
+
     fn dial_fallback(&mut self, cx: &mut Context, swim: &mut Swim) {
         let Registry { fallback, sync, table, .. } = self;
-        let named = fallback.peers.pop_front().and_then(|name| swim.members.get(&name));
+        let named = fallback.peers.pop_front().and_then(|name| swim.members.with_registry(&name));
         let random = || swim.members.random_marked(&mut cx.rng, 1, |it| *it.name() != *swim.me).pop();
-        let Some(peer) = named.filter(|it| it.marked()).cloned().or_else(random) else { return };
+        let Some(peer) = named.cloned().or_else(random) else { return };
         fallback.sessions.retain(|id, _| sync.sessions.contains_key(id));
         if fallback.sessions.len() >= SESSIONS_MAX {
             let activity =

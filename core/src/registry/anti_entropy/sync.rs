@@ -135,7 +135,7 @@ impl Registry {
             }
         }
         if is_equal {
-            self.fallback.behind_since = None;
+            self.fallback.on_caught_up();
             // An equal digest proves nothing if the node has joined itself, or has only met other newcomers.
             self.sync.compared |= self.table.records().len() > self.own.len() && !self.sync.is_catching_up();
         } else if digest.len() == DIGEST {
@@ -190,7 +190,7 @@ impl Registry {
     /// only restarted.
     pub(crate) fn on_owner_returned(&mut self, cx: &mut Context, swim: &Swim, name: &Text) {
         // A full table may have evicted all of its records.
-        if self.table.head(name).is_none() && swim.members.get(name).is_some_and(|it| it.marked()) {
+        if self.table.head(name).is_none() && swim.members.with_registry(name).is_some() {
             self.catch_up_with(cx, name.clone());
         }
         if cx.rng.index(swim.members.trie().marked().max(1)) < FULL_SESSIONS {

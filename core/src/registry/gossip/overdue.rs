@@ -16,7 +16,6 @@ use crate::registry::table::MergeResult;
 use crate::swim::Swim;
 use crate::time::Time;
 use crate::timers::Key as Timer;
-use crate::trie::Record as _;
 
 /// The wait before each attempt, in [gaps](gap). After the last one, the record is left to the periodic comparisons.
 const WAITS: [u32; 4] = [2, 3, 6, 12];
@@ -78,7 +77,7 @@ impl Registry {
         awaited.retain(|key, it| {
             // The record may have been lost with its owner's process.
             let run = table.claim(&key.owner, &key.owner).map_or(0, |head| head.stamp().generation);
-            let is_running = swim.members.get(&key.owner).is_some_and(|owner| owner.marked());
+            let is_running = swim.members.with_registry(&key.owner).is_some();
             is_running && run <= it.stamp.generation && table.lacks(key, it.stamp)
         });
         let (mut holders, mut outdated) = (BTreeSet::new(), Vec::new());

@@ -59,9 +59,11 @@ impl Registry {
     fn send_outbox(&mut self, cx: &mut Context, swim: &mut Swim) {
         let is_urgent = self.own.has_new_failure;
         let updates = self.take_outbox();
-        for update in &updates {
-            let preview = status::preview(self.table.seed(), update);
-            preview.iter().chain([update]).for_each(|it| cx.trace(|| written(it)));
+        if cx.config.trace {
+            for update in &updates {
+                let preview = status::preview(self.table.seed(), update);
+                preview.iter().chain([update]).for_each(|it| cx.trace(|| written(it)));
+            }
         }
         // Peers withhold an instance until they have its node record, which usually comes with the first session.
         if !self.sync.compared
@@ -177,7 +179,7 @@ impl Registry {
                 }
                 Item::Notice(notice) => self.on_notice(cx, swim, notice),
                 Item::Callback(peer) => {
-                    if peer != swim.me && swim.members.get(&peer).is_some_and(|it| it.marked()) {
+                    if peer != swim.me && swim.members.with_registry(&peer).is_some() {
                         self.fallback.add_peer(cx, peer);
                     }
                 }

@@ -44,7 +44,7 @@ pub struct CatalogStatus {
 impl Registry {
     pub(crate) fn status(&self, cx: &Context, swim: &Swim) -> CatalogStatus {
         let (config, dropped) = (&cx.config.registry, self.table.dropped());
-        let stale_since = self.fallback.behind_since.into_iter().chain(self.awaited.since()).min();
+        let stale_since = self.fallback.stale_since().into_iter().chain(self.awaited.since()).min();
         CatalogStatus {
             records: self.table.records().len(),
             records_max: config.records_max,

@@ -120,6 +120,11 @@ impl Members {
         self.view.find(name)
     }
 
+    /// A member that is alive or suspect, and runs a registry.
+    pub(crate) fn with_registry(&self, name: &str) -> Option<&Member> {
+        self.get(name).filter(|member| member.marked())
+    }
+
     /// A member SWIM knows.
     pub(crate) fn known(&self, name: &str) -> Option<&Member> {
         self.get(name).filter(|member| member.state != State::Forgotten)
