@@ -2,6 +2,8 @@
 
 mod stamped_health;
 
+pub(super) use stamped_health::{PLACEHOLDER_PREFIX, placeholder_id};
+
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use core::fmt;

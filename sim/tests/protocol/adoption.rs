@@ -1,11 +1,13 @@
 //! External nodes stay in the catalog when the agent that registered them is gone.
 
 use tidings_core::registry::catalog::Catalog;
+use tidings_core::registry::check::{Check, Health};
 use tidings_core::registry::command::{Erase, Erased, RegistryCommand, Write};
 use tidings_core::registry::node::NodeInfo;
 use tidings_core::{Config, Status};
 use tidings_sim::{Cluster, RestartMode, each_seed};
 
+use crate::protocol::blocked_paths::{no_tcp, noise};
 use crate::protocol::registry::{agree, web, write};
 use crate::protocol::{force_leave, node, secs};
 
@@ -261,4 +263,24 @@ fn a_former_owner_that_keeps_changing_its_tags_does_not_postpone_the_adoption() 
     let is_adopted = |owner: &str| owner.starts_with('n') && owner != "n1";
     let registry = node(&cluster, 0).registry();
     assert!(registry.records().iter().any(|it| &*it.key().node == "db" && is_adopted(&it.key().owner)));
+}
+
+#[test]
+fn an_instance_stays_critical_if_its_failing_check_is_lost_with_the_owner() {
+    let report = |status| {
+        let check =
+            Check { status, service_id: "a".into(), notes: noise(1, 2000).into(), ..Check::default() };
+        let checks = vec![("c".into(), check)];
+        RegistryCommand::Write(Write { node: "db".into(), info: None, service: None, checks })
+    };
+    let health = |c: &Cluster| Vec::from_iter(catalog(c, 0).service("web").map(|it| it.health()));
+    let mut cluster = cluster(1, |_, _| {});
+    // The check does not fit in a datagram.
+    write(cluster.trouble(secs(10), no_tcp(None, None)).run(secs(1)), OWNER, report(Health::Critical));
+    remove(cluster.run(secs(1)), true);
+    assert_offered(&mut cluster, &["a", "b"]);
+    assert!(catalog(&cluster, 0).node("db").unwrap().checks().all(|it| &**it.id() != "c"));
+    assert_eq!(health(&cluster), [Health::Critical, Health::Passing]);
+    write(&mut cluster, 0, report(Health::Passing));
+    assert_eq!(health(cluster.run(secs(3))), [Health::Passing; 2]);
 }

@@ -1,12 +1,13 @@
 //! A client that leaks registrations harms only its own host.
 
-use tidings_core::registry::check::Health;
-use tidings_core::registry::command::{RegistryCommand, RegistryError};
+use tidings_core::registry::check::{Check, Health};
+use tidings_core::registry::command::{RegistryCommand, RegistryError, Write};
+use tidings_core::registry::node::NodeInfo;
 use tidings_core::{Command, CommandError};
 use tidings_sim::{Cluster, HostId, each_seed};
 
 use crate::protocol::blocked_paths::{instance, report};
-use crate::protocol::registry::{agree, all, write};
+use crate::protocol::registry::{agree, all, web, write};
 use crate::protocol::{ms, node, secs};
 
 const LIMIT: usize = 400_000;
@@ -84,4 +85,30 @@ fn a_full_member_keeps_every_status_and_evicts_only_from_the_leaking_owner() {
         let status = node(&cluster, 2).catalog_status();
         assert_eq!((status.evicted_records, status.dropped_outputs), (0, 0));
     });
+}
+
+#[test]
+fn the_share_counts_the_tags_of_each_check_once() {
+    let external = |tag_bytes, has_check: bool| {
+        let info = Some(NodeInfo { address: "10.9.9.1".into(), ..NodeInfo::default() });
+        let service = Some(("web".into(), web(&"t".repeat(tag_bytes))));
+        let check = has_check.then(|| ("c".into(), Check { service_id: "web".into(), ..Check::default() }));
+        RegistryCommand::Write(Write { node: "db".into(), info, service, checks: Vec::from_iter(check) })
+    };
+    for (first, second) in [
+        (instance("web", 10).command(), instance("web", 9000).command()),
+        (external(10, true), external(9000, false)),
+        (external(10, false), external(9000, true)),
+    ] {
+        let size_with = |share: usize| {
+            let plan =
+                Cluster::lan(1).registry().configure(|_, it| it.registry.records_bytes_max = 4 * share);
+            let mut cluster = plan.start();
+            write(&mut cluster, 0, first.clone());
+            let result = cluster.ask(0, Command::Registry(second.clone().into()));
+            result.ok().map(|_| node(&cluster, 0).catalog_status().own_bytes)
+        };
+        let size = size_with(LIMIT).unwrap();
+        assert_eq!([size_with(size), size_with(size - 1)], [Some(size), None]);
+    }
 }

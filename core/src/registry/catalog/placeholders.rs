@@ -3,15 +3,12 @@
 //! Many clients work out an instance's health from its list of checks. A placeholder gives them the right result, and the
 //! instance stays in the catalog.
 
-use alloc::format;
 use alloc::vec::Vec;
 
 use super::{Catalog, CatalogEntry, Claim};
-use crate::registry::check::{Check, Health};
-use crate::registry::record::{Body, Key, Kind, LentKey, Record, Stamp};
+use crate::registry::check::Health;
+use crate::registry::record::{Body, Key, Kind, LentKey, PLACEHOLDER_PREFIX, Record, Stamp, placeholder_id};
 use crate::registry::service::Text;
-
-const ID_PREFIX: &str = "_pending_checks:";
 
 /// A placeholder that the catalog has, and the one that it should have.
 type Replacement = (Option<Record>, Option<Record>);
@@ -21,14 +18,14 @@ impl CatalogEntry {
     #[doc(hidden)]
     #[must_use]
     pub fn placeholder_id(instance: &str) -> Text {
-        format!("{ID_PREFIX}{instance}").into()
+        placeholder_id(instance)
     }
 
     /// Whether this check exists only in this catalog, in place of checks that have not arrived.
     #[doc(hidden)]
     #[must_use]
     pub fn is_placeholder(&self) -> bool {
-        self.record.stamp() == Stamp::default() && self.id().starts_with(ID_PREFIX)
+        self.record.stamp() == Stamp::default() && self.id().starts_with(PLACEHOLDER_PREFIX)
     }
 }
 
@@ -81,7 +78,7 @@ impl Catalog {
                 .then(|| self.placeholder(record, status))
         };
         let replacement = |id: &str| {
-            let old = claim.checks_of(id).find(|it| it.id().strip_prefix(ID_PREFIX) == Some(id));
+            let old = claim.checks_of(id).find(|it| it.id().strip_prefix(PLACEHOLDER_PREFIX) == Some(id));
             // A client may have given a real check this ID.
             let is_taken = old.is_some_and(|it| !it.is_placeholder());
             let (old, new) = (old.map(|it| it.record.clone()), needed(id));
@@ -98,17 +95,8 @@ impl Catalog {
     }
 
     fn placeholder(&self, subject: &Record, status: Health) -> Record {
-        let (key, service) = (subject.key(), subject.service());
-        let check = Check {
-            name: "Pending Checks".into(),
-            status,
-            output: "Waiting for the current check results to reach this agent".into(),
-            service_id: key.id.clone(),
-            service_name: service.map(|it| it.name.clone()).unwrap_or_default(),
-            service_tags: service.map(|it| it.tags.clone()).unwrap_or_default(),
-            ..Check::default()
-        };
-        let key = Key { kind: Kind::Check, id: CatalogEntry::placeholder_id(&key.id), ..key.clone() };
+        let (key, check) =
+            subject.placeholder(status, "Waiting for the current check results to reach this agent");
         Record::of(self.view.hash_seed(), key, Stamp::default(), Body::Check(check.into()))
     }
 }

@@ -1,19 +1,24 @@
 //! External nodes: they run no agent, and are registered through this one.
 
+use alloc::collections::BTreeMap;
 use alloc::string::ToString;
 use alloc::vec::Vec;
 
 use super::LocalRecords;
-use super::register::relabeled_checks;
 use crate::context::Context;
 use crate::lamport::LamportTime;
+use crate::registry::check::{Check, Health};
 use crate::registry::command::{Erase, Erased, RegistryError, Write};
 use crate::registry::encoding::RECORD_MAX;
 use crate::registry::limits::fits;
 use crate::registry::node::NodeInfo;
-use crate::registry::record::{Body, Key, Kind, Record};
+use crate::registry::record::{Body, Key, Kind, Record, placeholder_id};
 use crate::registry::service::{Service, Text};
 use crate::registry::table::Table;
+
+/// The output of a placeholder check that an adopter has written.
+const LOST_RESULT: &str =
+    "A failing check was lost with the agent that had registered it. Register the check again.";
 
 impl LocalRecords {
     /// Writes about an external node. `claimed` is the Lamport time for a node that is claimed with this.
@@ -42,16 +47,12 @@ impl LocalRecords {
                 return Err(RegistryError::NoService(check.service_id.to_string()));
             }
         }
-        if let Some((id, new)) = &service
-            && let Some(old) =
-                table.get(&Key::new(&self.me, &node, Kind::Service, id)).and_then(Record::service)
-            && (old.name != new.name || old.tags != new.tags)
-        {
-            let others = self.records_about(table, &node).filter(|record| {
-                record.check().is_some_and(|it| it.service_id == *id)
-                    && checks.iter().all(|(id, _)| *id != record.key().id)
-            });
-            let relabeled = relabeled_checks(others, new);
+        let subjects = checks.iter().map(|(_, it)| &it.service_id).chain(service.iter().map(|(id, _)| id));
+        let placeholders: Vec<Key> =
+            subjects.map(|id| Key::new(&self.me, &node, Kind::Check, &placeholder_id(id))).collect();
+        if let Some((id, new)) = &service {
+            let mut relabeled = self.relabeled_checks(table, &node, id, new);
+            relabeled.retain(|(key, _)| checks.iter().all(|(id, _)| *id != key.id));
             checks.extend(relabeled.into_iter().map(|(key, check)| (key.id, check)));
         }
         let write = Write { node, info: Some(info), service, checks };
@@ -62,6 +63,11 @@ impl LocalRecords {
         }
         for (key, body) in bodies {
             self.write(cx, table, key, body);
+        }
+        for key in placeholders {
+            if table.get(&key).and_then(Record::check).is_some_and(|it| *it.output == *LOST_RESULT) {
+                self.erase(cx, table, key);
+            }
         }
         Ok(())
     }
@@ -81,13 +87,18 @@ impl LocalRecords {
         let Some((claim, info)) = records.iter().find_map(|it| Some((key_of(it), it.node()?))) else {
             return Ok(());
         };
-        self.has_room(cx, table, records.iter().map(key_of))?;
+        let lost: Vec<(Key, Check)> =
+            lost_failures(records).map(|(key, check)| (Key { owner: me.clone(), ..key }, check)).collect();
+        self.has_room(cx, table, records.iter().map(key_of).chain(lost.iter().map(|(key, _)| key.clone())))?;
         self.release_node(cx, table, &claim.node);
         for record in records.iter().filter(|record| record.node().is_none()) {
             // An instance keeps its age, which decides elections.
             let (key, body, time) = (key_of(record), record.body().clone(), record.registered_at());
             self.unsaved.insert(key.clone());
             self.put_record(cx, table, key, body, time);
+        }
+        for (key, check) in lost {
+            self.write(cx, table, key, Body::Check(check.into()));
         }
         self.write(cx, table, claim, Body::Node(info.adopted().into()));
         Ok(())
@@ -130,7 +141,11 @@ impl LocalRecords {
         }
     }
 
-    fn records_about<'t>(&'t self, table: &'t Table, node: &'t Text) -> impl Iterator<Item = &'t Record> {
+    pub(super) fn records_about<'t>(
+        &'t self,
+        table: &'t Table,
+        node: &'t Text,
+    ) -> impl Iterator<Item = &'t Record> {
         table.of_owner(&self.me).filter(move |record| record.key().node == *node)
     }
 
@@ -144,4 +159,24 @@ impl LocalRecords {
         }
         there
     }
+}
+
+/// Placeholders for the failing checks of one node that have not reached this agent. Without them, the adoption would make
+/// an instance healthy.
+fn lost_failures(records: &[Record]) -> impl Iterator<Item = (Key, Check)> {
+    let mut worst: BTreeMap<&str, Health> = BTreeMap::new();
+    for check in records.iter().filter_map(Record::check) {
+        let health = worst.entry(&check.service_id).or_insert(check.status);
+        *health = check.status.max(*health);
+    }
+    // An owner that was rolled back to 0.5.0 has not updated the stamps of its earlier runs.
+    let rolled_back = records.iter().map(Record::stamp).filter(|it| it.health().is_none()).max();
+    let trusted_from = rolled_back.map_or(0, |it| it.generation);
+    let subjects =
+        records.iter().filter(move |it| it.check().is_none() && it.stamp().generation >= trusted_from);
+    subjects.filter_map(move |record| {
+        let known = ["", &*record.key().id].into_iter().filter_map(|id| worst.get(id).copied()).max();
+        let status = record.stamp().health().filter(|it| *it > known.unwrap_or(Health::Passing))?;
+        Some(record.placeholder(status, LOST_RESULT))
+    })
 }

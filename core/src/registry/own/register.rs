@@ -47,9 +47,8 @@ impl LocalRecords {
         let named: BTreeSet<&Text> = bound.iter().map(|spec| &spec.id).collect();
         let others: Vec<Text> =
             self.checks.of_instance(id).filter(|check| !named.contains(*check)).cloned().collect();
-        let kept = others.iter().filter(|_| !replace_checks);
-        let kept = kept.filter_map(|id| table.get(&self.key(Kind::Check, id)));
-        let relabeled = relabeled_checks(kept, &service);
+        let mut relabeled = self.relabeled_checks(table, &self.me, id, &service);
+        relabeled.retain(|(key, _)| !replace_checks && !named.contains(&key.id));
         for (key, check) in &relabeled {
             let without_output = Check { output: "".into(), ..check.clone() };
             fits(key, &Body::Check(without_output.into()), validate::REGISTERED_MAX)?;
@@ -196,20 +195,35 @@ impl LocalRecords {
         };
         self.register_check(cx, table, spec)
     }
-}
 
-/// New versions of the checks that show another name or other tags than `service` has. Fabio routes by those fields.
-pub(super) fn relabeled_checks<'t>(
-    checks: impl Iterator<Item = &'t Record>,
-    service: &Service,
-) -> Vec<(Key, Check)> {
-    let relabel = |record: &Record| {
-        let old =
-            record.check().filter(|it| it.service_name != service.name || it.service_tags != service.tags)?;
-        let (service_name, service_tags) = (service.name.clone(), service.tags.clone());
-        Some((record.key().clone(), Check { service_name, service_tags, ..old.clone() }))
-    };
-    checks.filter_map(relabel).collect()
+    /// New versions of an instance's checks that show another name or other tags than `service` has. Fabio routes by those
+    /// fields.
+    pub(super) fn relabeled_checks(
+        &self,
+        table: &Table,
+        node: &Text,
+        id: &Text,
+        service: &Service,
+    ) -> Vec<(Key, Check)> {
+        let relabel = |record: &Record| {
+            let old = record.check().filter(|it| {
+                it.service_id == *id && (it.service_name != service.name || it.service_tags != service.tags)
+            })?;
+            let (service_name, service_tags) = (service.name.clone(), service.tags.clone());
+            Some((record.key().clone(), Check { service_name, service_tags, ..old.clone() }))
+        };
+        if *node == self.me {
+            let checks = self.checks.of_instance(id).filter_map(|id| table.get(&self.key(Kind::Check, id)));
+            return checks.filter_map(relabel).collect();
+        }
+        // The checks of external nodes have no index, so they are searched only when the instance changes.
+        match table.get(&Key::new(&self.me, node, Kind::Service, id)).and_then(Record::service) {
+            Some(old) if old.name != service.name || old.tags != service.tags => {
+                self.records_about(table, node).filter_map(relabel).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
 }
 
 /// The record's content for a check.

@@ -1,11 +1,13 @@
 //! Limits the part of the catalog that one agent can fill, so that a leaking client harms only its own host.
 
+use alloc::collections::BTreeMap;
+
 use super::LocalRecords;
-use super::register::{check_of, relabeled_checks};
+use super::register::check_of;
 use crate::config;
 use crate::context::Context;
 use crate::registry::check::{Check, CheckSpec, Health};
-use crate::registry::command::{RegistryCommand, RegistryError};
+use crate::registry::command::{RegistryCommand, RegistryError, Write};
 use crate::registry::record::{Body, Key, Kind, Record, record_bytes};
 use crate::registry::service::{Service, Text};
 use crate::registry::table::Table;
@@ -27,45 +29,61 @@ impl LocalRecords {
         table: &Table,
         command: &RegistryCommand,
     ) -> Result<(), RegistryError> {
-        let key = |node: &Text, kind, id: &Text| Key::new(&self.me, node, kind, id);
-        let instance = |node: &Text, id: &Text, service: &Service| {
-            // Each check has a copy of its instance's tags.
-            let checks = self.checks.of_instance(id).filter_map(|id| table.get(&key(node, Kind::Check, id)));
-            let checks =
-                relabeled_checks(checks, service).into_iter().map(|(key, it)| (key, Body::Check(it.into())));
-            let records = checks.chain([(key(node, Kind::Service, id), Body::Service(service.clone()))]);
-            records.map(|(key, body)| growth(table, &key, &body)).sum::<usize>()
-        };
-        let check = |node: &Text, id: &Text, check: Check| {
-            let key = key(node, Kind::Check, id);
-            let output =
-                table.get(&key).and_then(Record::check).map_or(&check.output, |it| &it.output).clone();
-            growth(table, &key, &Body::Check(Check { output, ..check }.into()))
-        };
-        let own_check = |spec: &CheckSpec, service: &Service| {
-            check(&self.me, &spec.id, check_of(spec, Health::Critical, &Text::default(), service))
+        let unlabeled = |spec: &CheckSpec| {
+            (spec.id.clone(), check_of(spec, Health::Critical, &Text::default(), &Service::default()))
         };
         let bytes = match command {
             RegistryCommand::Register { id, service, checks, .. } => {
-                instance(&self.me, id, service)
-                    + checks.iter().map(|it| own_check(it, service)).sum::<usize>()
+                let checks = checks.iter().map(unlabeled);
+                let checks = checks.map(|(name, it)| (name, Check { service_id: id.clone(), ..it }));
+                self.growth_of(table, &self.me, Some((id, service)), checks)
             }
-            RegistryCommand::RegisterCheck(spec) => {
-                own_check(spec, self.service(table, &spec.service_id).unwrap_or(&Service::default()))
-            }
-            RegistryCommand::Write(write) => {
-                let node = &write.node;
-                let info = write.info.iter().filter(|_| *node != self.me).map(|info| {
-                    growth(table, &key(node, Kind::Node, &Text::default()), &Body::Node(info.clone().into()))
+            RegistryCommand::RegisterCheck(spec) => self.growth_of(table, &self.me, None, [unlabeled(spec)]),
+            RegistryCommand::Write(Write { node, info, service, checks }) => {
+                let info = info.as_ref().filter(|_| *node != self.me).map_or(0, |info| {
+                    growth(
+                        table,
+                        &Key::new(&self.me, node, Kind::Node, &Text::default()),
+                        &Body::Node(info.clone().into()),
+                    )
                 });
-                let service = write.service.iter().map(|(id, service)| instance(node, id, service));
-                info.chain(service)
-                    .chain(write.checks.iter().map(|(id, it)| check(node, id, it.clone())))
-                    .sum()
+                let instance = service.as_ref().map(|(id, service)| (id, service));
+                info + self.growth_of(table, node, instance, checks.iter().cloned())
             }
             _ => 0,
         };
         self.check_growth(cx, bytes)
+    }
+
+    /// Bytes that writing an instance and checks would add. Each check has a copy of its instance's name and tags.
+    fn growth_of(
+        &self,
+        table: &Table,
+        node: &Text,
+        instance: Option<(&Text, &Service)>,
+        checks: impl IntoIterator<Item = (Text, Check)>,
+    ) -> usize {
+        let key = |kind, id: &Text| Key::new(&self.me, node, kind, id);
+        let mut written = BTreeMap::new();
+        if let Some((id, service)) = instance {
+            written.extend(self.relabeled_checks(table, node, id, service));
+        }
+        for (id, mut check) in checks {
+            let new = instance.filter(|(id, _)| **id == check.service_id).map(|(_, service)| service);
+            if let Some(service) =
+                new.or_else(|| table.get(&key(Kind::Service, &check.service_id))?.service())
+            {
+                (check.service_name, check.service_tags) = (service.name.clone(), service.tags.clone());
+            }
+            let key = key(Kind::Check, &id);
+            if let Some(old) = table.get(&key).and_then(Record::check) {
+                check.output = old.output.clone();
+            }
+            written.insert(key, check);
+        }
+        let instance = instance.map(|(id, service)| (key(Kind::Service, id), Body::Service(service.clone())));
+        let checks = written.into_iter().map(|(key, check)| (key, Body::Check(check.into())));
+        checks.chain(instance).map(|(key, body)| growth(table, &key, &body)).sum()
     }
 
     /// As [`check_share`](Self::check_share), for a single record.

@@ -4,12 +4,16 @@
 //! an instance or a node in the two lowest bits of its version. Unlike a new field, a version survives a relay by any
 //! release.
 
-use crate::registry::check::Health;
-use crate::registry::record::Stamp;
+use alloc::format;
+
+use crate::registry::check::{Check, Health};
+use crate::registry::record::{Key, Kind, Record, Stamp};
+use crate::registry::service::Text;
 
 /// Versions count from here, which tells them from those of 0.5.0 and earlier. They still encode as 32-bit numbers.
 const FIRST_VERSION: u64 = 1 << 31;
 const HEALTH_BITS: u64 = 0b11;
+pub(in crate::registry) const PLACEHOLDER_PREFIX: &str = "_pending_checks:";
 
 impl Stamp {
     /// The health of an instance or a node when its owner wrote the record. `None` if the owner does not state it.
@@ -32,5 +36,26 @@ impl Stamp {
     /// The stamp of a stand-in for this version. It replaces the earlier writes, and yields to the real one.
     pub(in crate::registry) const fn just_before(self) -> Stamp {
         Stamp { version: self.version.saturating_sub(1), ..self }
+    }
+}
+
+pub(in crate::registry) fn placeholder_id(instance: &str) -> Text {
+    format!("{PLACEHOLDER_PREFIX}{instance}").into()
+}
+
+impl Record {
+    /// A check that stands for the missing checks of this instance or node.
+    pub(in crate::registry) fn placeholder(&self, status: Health, output: &str) -> (Key, Check) {
+        let (key, service) = (self.key(), self.service());
+        let check = Check {
+            name: "Pending Checks".into(),
+            status,
+            output: output.into(),
+            service_id: key.id.clone(),
+            service_name: service.map(|it| it.name.clone()).unwrap_or_default(),
+            service_tags: service.map(|it| it.tags.clone()).unwrap_or_default(),
+            ..Check::default()
+        };
+        (Key { kind: Kind::Check, id: placeholder_id(&key.id), ..key.clone() }, check)
     }
 }
