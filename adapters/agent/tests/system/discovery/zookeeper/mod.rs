@@ -3,6 +3,7 @@
 mod server;
 
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -317,4 +318,45 @@ async fn a_server_without_the_others_confirms_no_leader() {
     servers[1..].iter().for_each(|server| server.signal("STOP"));
     // The one that is left does not know yet, and would answer whatever needs no others.
     timeout(TIMEOUT, leader.lost()).await.unwrap();
+}
+
+/// A proxy that passes on only about 1 kB of responses per second while `is_slow` is set.
+async fn throttled(server: String, is_slow: Arc<AtomicBool>) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let addr = listener.local_addr().unwrap();
+    tokio::spawn(async move {
+        while let Ok((client, _)) = listener.accept().await {
+            let (mut requests, mut to_client) = client.into_split();
+            let (mut responses, mut to_server) = TcpStream::connect(&server).await.unwrap().into_split();
+            tokio::spawn(async move { tokio::io::copy(&mut requests, &mut to_server).await });
+            let mut chunk = [0; 100];
+            while let Ok(len @ 1..) = responses.read(&mut chunk).await
+                && to_client.write_all(&chunk[..len]).await.is_ok()
+            {
+                if is_slow.load(Ordering::Relaxed) {
+                    sleep(Duration::from_millis(len as u64)).await;
+                }
+            }
+        }
+    });
+    addr.to_string()
+}
+
+#[tokio::test]
+async fn registrations_end_although_a_slow_server_lets_their_removals_time_out() {
+    if !is_installed() {
+        return;
+    }
+    let (server, is_slow) = (Server::alone(), Arc::new(AtomicBool::new(false)));
+    let proxy = throttled(server.addr.clone(), is_slow.clone()).await;
+    let discovery = Discovery::open(&format!("zookeeper://{proxy}/apps")).unwrap();
+    let web = |n| Registration::new("web", 80).id(format!("web{n}")).host("h").ttl(10 * TIMEOUT);
+    let registrations: Vec<_> = (0..120).map(|n| discovery.register(web(n)).unwrap()).collect();
+    for registration in &registrations {
+        timeout(TIMEOUT, registration.accepted()).await.unwrap().unwrap();
+    }
+    is_slow.store(true, Ordering::Relaxed);
+    let leaves: tokio::task::JoinSet<_> = registrations.into_iter().map(|it| it.leave()).collect();
+    timeout(2 * TIMEOUT, leaves.join_all()).await.unwrap().into_iter().for_each(Result::unwrap);
+    assert_eq!(open(&server, "/apps").list("web").await.unwrap().available().len(), 0);
 }

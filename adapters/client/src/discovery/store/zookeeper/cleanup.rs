@@ -7,6 +7,7 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use futures_util::stream::{self, StreamExt as _};
 use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 use tokio::time::sleep;
@@ -16,6 +17,8 @@ use super::session::{ServerConnection, Session};
 
 /// Delay before deletion: a caller that got no response retries, and may reuse the node.
 const PAUSE: Duration = Duration::from_secs(1);
+/// Maximum number of concurrent deletions in the background.
+const CONCURRENCY: usize = 64;
 
 #[derive(Default)]
 pub(super) struct PendingDeletes {
@@ -44,6 +47,19 @@ impl PendingDeletes {
 }
 
 impl Node {
+    /// Whether the background task is going to delete this node.
+    pub(super) fn is_queued(&self, session: &Session) -> bool {
+        let pending = session.pending_deletes();
+        pending.task.as_ref().is_some_and(|task| !task.is_finished()) && pending.nodes.contains(self)
+    }
+
+    /// Waits until the background task has deleted this node, or a new registration has taken it over.
+    pub(super) async fn dequeued(&self, session: &Session) {
+        while session.pending_deletes().nodes.contains(self) {
+            sleep(PAUSE / 10).await;
+        }
+    }
+
     /// The full path, if the node may exist.
     async fn find(&self, link: &ServerConnection) -> Result<Option<String>, Reason> {
         if !self.is_numbered {
@@ -57,9 +73,9 @@ impl Node {
         Ok(names.iter().find(|name| name.starts_with(start)).map(|name| format!("{parent}/{name}")))
     }
 
-    async fn delete(&self, link: &ServerConnection) -> Result<(), Reason> {
+    async fn delete(&self, link: &ServerConnection, is_unused: impl Fn() -> bool) -> Result<(), Reason> {
         match self.find(link).await? {
-            Some(path) => link.delete(&path).await,
+            Some(path) => link.delete(&path, is_unused).await,
             None => Ok(()),
         }
     }
@@ -92,7 +108,7 @@ impl DeleteOnDrop {
     /// Deletes it now.
     pub(super) async fn delete(self, link: &ServerConnection) -> Result<(), Reason> {
         if let Some(node) = self.node.as_ref().filter(|node| node.session == link.id()) {
-            node.delete(link).await?;
+            node.delete(link, || true).await?;
             self.session.forget_node(&node.instance, &node.path);
         }
         self.keep();
@@ -121,21 +137,22 @@ async fn clear(session: Weak<Session>) {
         let Some(session) = session.upgrade() else { return };
         if let Ok(link) = session.link().await {
             let nodes = session.pending_deletes().nodes.clone();
-            for node in nodes {
-                if !session.pending_deletes().nodes.contains(&node) {
-                    continue;
-                }
-                let is_over = node.session != link.id()
-                    || session.node(&node.instance).is_some_and(|path| path == node.path);
-                if is_over || node.delete(&link).await.is_ok() {
-                    session.pending_deletes().nodes.retain(|other| *other != node);
-                }
-            }
+            stream::iter(nodes)
+                .for_each_concurrent(CONCURRENCY, |node| clear_one(&session, &link, node))
+                .await;
         }
         let mut pending_deletes = session.pending_deletes();
         if pending_deletes.nodes.is_empty() {
             pending_deletes.task = None;
             return;
         }
+    }
+}
+
+async fn clear_one(session: &Session, link: &ServerConnection, node: Node) {
+    let is_unused =
+        || node.is_queued(session) && session.node(&node.instance).is_none_or(|path| path != node.path);
+    if node.session != link.id() || !is_unused() || node.delete(link, is_unused).await.is_ok() {
+        session.pending_deletes().nodes.retain(|other| *other != node);
     }
 }

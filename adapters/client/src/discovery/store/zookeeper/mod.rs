@@ -162,6 +162,12 @@ impl ZooKeeper {
     async fn delete(&self, lease: &Lease) -> Result<(), Error> {
         let Some((session, id, path)) = self.leased(lease) else { return Ok(()) };
         let node = Node { session: id, instance: self.key(path), path: path.to_owned(), is_numbered: false };
+        // An earlier attempt has timed out. On a slow server, more attempts would only queue up and time out too.
+        if node.is_queued(&session) {
+            session.link().await?;
+            node.dequeued(&session).await;
+            return Ok(());
+        }
         let guard = DeleteOnDrop::new(&session, node);
         let link = session.link().await?;
         guard.delete(&link).await.map_err(|reason| self.servers.error(path, reason))

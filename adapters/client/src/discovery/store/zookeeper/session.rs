@@ -239,10 +239,10 @@ impl ServerConnection {
         None
     }
 
-    /// Deletes a node, if it is there and of this session.
-    pub(super) async fn delete(&self, path: &str) -> Result<(), Reason> {
+    /// Deletes a node, if it is there, is of this session, and is still unused once the server has said so.
+    pub(super) async fn delete(&self, path: &str, is_unused: impl Fn() -> bool) -> Result<(), Reason> {
         let owner = self.client.check_stat(path).await?.map(|stat| stat.ephemeral_owner);
-        if owner != Some(self.id()) {
+        if owner != Some(self.id()) || !is_unused() {
             return Ok(());
         }
         match self.client.delete(path, None).await {
