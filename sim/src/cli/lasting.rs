@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 use serde::Deserialize as _;
+use serde::de::Error as _;
 use serde::de::value::{Error, StrDeserializer};
 
 use super::{Failure, print_line};
@@ -25,7 +26,12 @@ pub(super) struct Lasting {
 }
 
 fn parse_kind(name: &str) -> Result<LastingFault, Error> {
-    LastingFault::deserialize(StrDeserializer::new(name))
+    match LastingFault::deserialize(StrDeserializer::<Error>::new(name))? {
+        LastingFault::Random => {
+            Err(Error::custom("only scripts draw random faults; omit --kind to measure each fault"))
+        }
+        kind => Ok(kind),
+    }
 }
 
 impl Lasting {
