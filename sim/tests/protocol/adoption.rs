@@ -281,6 +281,8 @@ fn an_instance_stays_critical_if_its_failing_check_is_lost_with_the_owner() {
     assert_offered(&mut cluster, &["a", "b"]);
     assert!(catalog(&cluster, 0).node("db").unwrap().checks().all(|it| &**it.id() != "c"));
     assert_eq!(health(&cluster), [Health::Critical, Health::Passing]);
+    register(&mut cluster, 0, "a");
+    assert_eq!(health(cluster.run(secs(3))), [Health::Critical, Health::Passing]);
     write(&mut cluster, 0, report(Health::Passing));
     assert_eq!(health(cluster.run(secs(3))), [Health::Passing; 2]);
 }

@@ -1,6 +1,6 @@
 //! External nodes: they run no agent, and are registered through this one.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::ToString;
 use alloc::vec::Vec;
 
@@ -47,9 +47,13 @@ impl LocalRecords {
                 return Err(RegistryError::NoService(check.service_id.to_string()));
             }
         }
-        let subjects = checks.iter().map(|(_, it)| &it.service_id).chain(service.iter().map(|(id, _)| id));
-        let placeholders: Vec<Key> =
-            subjects.map(|id| Key::new(&self.me, &node, Kind::Check, &placeholder_id(id))).collect();
+        // An adopter cannot tell which check was lost, so any check of the instance replaces its placeholder.
+        let key_of = |id: &Text| Key::new(&self.me, &node, Kind::Check, id);
+        let mut placeholders: BTreeSet<Key> =
+            checks.iter().map(|(_, it)| key_of(&placeholder_id(&it.service_id))).collect();
+        for (id, _) in &checks {
+            placeholders.remove(&key_of(id));
+        }
         if let Some((id, new)) = &service {
             let mut relabeled = self.relabeled_checks(table, &node, id, new);
             relabeled.retain(|(key, _)| checks.iter().all(|(id, _)| *id != key.id));
@@ -65,7 +69,7 @@ impl LocalRecords {
             self.write(cx, table, key, body);
         }
         for key in placeholders {
-            if table.get(&key).and_then(Record::check).is_some_and(|it| *it.output == *LOST_RESULT) {
+            if table.get(&key).and_then(Record::check).is_some() {
                 self.erase(cx, table, key);
             }
         }
