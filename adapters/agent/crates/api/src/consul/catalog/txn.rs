@@ -14,6 +14,7 @@ use tidings_agent_web::request::Request;
 use tidings_agent_web::response::{Body, Response};
 use tidings_core::registry::catalog::{Catalog, Node};
 use tidings_core::registry::command::{Erase, Erased, RegistryCommand, RegistryError, Write};
+use tidings_core::registry::service::Text;
 
 use super::registration::{read_erase, read_write};
 use crate::consul::agent::services::{refusal, run_command};
@@ -148,9 +149,11 @@ async fn carry_out(
 ) -> Result<Vec<Value>, Response> {
     let mut results = Vec::new();
     let mut commands = batches(&steps).map(command).collect::<Result<VecDeque<_>, _>>()?;
+    let mut replaced = BTreeSet::new();
     for now in batches(&steps) {
         let next = commands.pop_front().flatten();
-        let next = next.map(|it| keep_checked(it, commands.iter().flatten(), &api.catalog.snapshot()));
+        let next = next
+            .map(|it| keep_checked(it, commands.iter().flatten(), &api.catalog.snapshot(), &mut replaced));
         for command in next.unwrap_or_default() {
             let answer = run_command(api, caller, command).await;
             if !matches!(answer.body, Body::Empty) {
@@ -177,11 +180,12 @@ async fn carry_out(
 /// The commands to run in place of one, so that an instance does not look healthy until the `later` commands have run.
 ///
 /// An instance is written together with its checks. A check stays until its replacement is written, or until its instance
-/// or node is removed.
+/// or node is removed. `replaced` has the node and ID of each replacement that was already written ahead of its turn.
 fn keep_checked<'a>(
     mut command: RegistryCommand,
     later: impl Iterator<Item = &'a RegistryCommand>,
     catalog: &Catalog,
+    replaced: &mut BTreeSet<(Text, Text)>,
 ) -> Vec<RegistryCommand> {
     let mut replacements = Vec::new();
     let instance_of = |node: &str, id: &str| Some(catalog.check(catalog.node(node)?, id)?.service_id.clone());
@@ -208,22 +212,31 @@ fn keep_checked<'a>(
             ) if *node == later.node => {
                 let instance = instance_of(node, id);
                 let its = later.checks.iter().filter(|(_, it)| Some(&it.service_id) == instance.as_ref());
-                let checks: Vec<_> = its.cloned().collect();
+                let mut checks: Vec<_> = its.cloned().collect();
                 // On an agent, a write would keep the old check's TTL or probe.
                 let is_external = catalog.node(node).is_some_and(|it| it.membership().is_none());
                 if is_external && checks.iter().any(|(new, _)| new == id) {
                     return Vec::new();
                 }
-                if checks.iter().all(|(new, _)| new != id) && !checks.is_empty() {
+                if checks.iter().any(|(new, _)| new == id) {
+                    continue;
+                }
+                checks.retain(|(new, _)| !replaced.contains(&(node.clone(), new.clone())));
+                if !checks.is_empty() {
                     let write = Write { node: node.clone(), info: None, service: None, checks };
-                    replacements.push(RegistryCommand::Write(write));
+                    replacements.push(write);
                 }
             }
             _ => {}
         }
     }
-    replacements.push(command);
-    replacements
+    for write in &replacements {
+        replaced.extend(write.checks.iter().map(|(id, _)| (write.node.clone(), id.clone())));
+    }
+    if let RegistryCommand::Erase(Erase { node, what: Erased::Check(id) }) = &command {
+        replaced.remove(&(node.clone(), id.clone()));
+    }
+    replacements.into_iter().map(RegistryCommand::Write).chain([command]).collect()
 }
 
 /// The operations in groups, each of which is one command.
