@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use tidings_core::registry::RegistryView;
-use tidings_core::{Config, Event, MemberEventKind, Seeds, Status};
+use tidings_core::{CommandError, Config, Event, MemberEventKind, Seeds, Status};
 use tidings_sim::{Purpose, SeededRng};
 use tidings_tokio::{Error, Events, Handle, MemberRequest, Notice, Options, mpsc};
 use tokio::task::{JoinHandle, spawn_local};
@@ -156,14 +156,20 @@ impl Run {
     /// Stops the node in one of several ways. After a leave, returns what the peers had when the call returned.
     async fn end(&self, rng: &mut SeededRng, trace: &Trace) -> Option<Vec<Arc<RegistryView>>> {
         let (node, way) = (&self.node, rng.index(5));
-        match way {
-            0 | 1 => seen!(trace, node.leave_and_shutdown().await).unwrap(),
-            2 => seen!(trace, node.leave().await).unwrap(),
-            3 => seen!(trace, node.announce_restart().await).unwrap(),
-            _ => {}
-        }
+        let result = match way {
+            0 | 1 => seen!(trace, node.leave_and_shutdown().await),
+            2 => seen!(trace, node.leave().await),
+            3 => seen!(trace, node.announce_restart().await),
+            _ => Ok(()),
+        };
         let mut peers = self.cluster.runs.borrow().clone();
         peers.remove(&node.config().name);
+        // A node that leaves before it has joined may hear only of the other churning member, which can stop at any time.
+        let knows_no_witness =
+            node.view().len() == 2 && WITNESSES.iter().all(|it| node.view().get(it).is_none());
+        if !(knows_no_witness && matches!(result, Err(Error::Command(CommandError::LeaveUnconfirmed)))) {
+            result.unwrap();
+        }
         let registries = (way <= 2).then(|| peers.values().map(|peer| peer.node.registry()).collect());
         if way >= 2 {
             sleep(rng.between(ms(0), ms(300))).await;
