@@ -227,9 +227,11 @@ impl<'a> Iterator for Entries<'a> {
     type Item = Entry<'a>;
 
     fn next(&mut self) -> Option<Entry<'a>> {
-        let framed = Framed::split(self.rest).ok()?;
-        self.rest = framed.rest;
-        decode(framed.body).ok()
+        // `replay` has verified both checksums.
+        let (&[a, b, c, d, ..], rest) = self.rest.split_first_chunk::<12>()?;
+        let (body, rest) = rest.split_at_checked(u32::from_be_bytes([a, b, c, d]) as usize)?;
+        self.rest = rest;
+        decode(body).ok()
     }
 }
 

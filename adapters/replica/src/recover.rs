@@ -70,7 +70,7 @@ impl Survivor {
         let entries = journal.unwrap_or_default().entries.into_iter();
         for entry in entries.filter(|entry| entry.log_id.index >= next_position(position.as_ref())) {
             let applied = contents.accept(entry, Unchecked::default()).and_then(|effect| match effect {
-                Effect::Batch(pieces) => contents.apply_batch(&pieces, Time::ZERO, |_| {}),
+                Effect::Batch(pieces) => contents.apply_batch(&pieces, Time::ZERO).map(drop),
                 Effect::None | Effect::Skipped | Effect::Marker => Ok(()),
             });
             if applied.is_err() {

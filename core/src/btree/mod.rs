@@ -143,15 +143,36 @@ impl<K: Ord + Clone, V: Value> Map<K, V> {
     where
         K: Borrow<Q>,
     {
-        let root = Arc::make_mut(self.root.as_mut()?);
-        let removed = root.remove(key)?;
-        match root {
-            Node::Leaf(items) if items.is_empty() => self.root = None,
-            Node::Inner(children) if children.len() == 1 => self.root = children.pop().map(|only| only.node),
+        let removed = Arc::make_mut(self.root.as_mut()?).remove(key)?;
+        self.on_removed(1);
+        Some(removed)
+    }
+
+    /// Removes the keys from `first` through `last`. It drops whole subtrees, so it copies few of the nodes that a snapshot
+    /// shares.
+    pub(crate) fn remove_range<Q: Ord + ?Sized>(&mut self, first: &Q, last: &Q)
+    where
+        K: Borrow<Q>,
+    {
+        loop {
+            let next = self.iter_after(|key| key.borrow() < first).next().map(|(key, _)| key.clone());
+            let (Some(next), Some(root)) = (next.filter(|key| key.borrow() <= last), &mut self.root) else {
+                return;
+            };
+            let count = Arc::make_mut(root).remove_some(next.borrow(), last);
+            self.on_removed(count);
+        }
+    }
+
+    fn on_removed(&mut self, count: usize) {
+        self.len -= count;
+        match self.root.as_deref() {
+            Some(Node::Leaf(items)) if items.is_empty() => self.root = None,
+            Some(Node::Inner(children)) if children.len() == 1 => {
+                self.root = Some(Arc::clone(&children[0].node))
+            }
             _ => {}
         }
-        self.len -= 1;
-        Some(removed)
     }
 
     /// Inserts a value or, for `None`, removes it. Returns the previous value.

@@ -92,6 +92,36 @@ impl<K: Ord + Clone, V: Value> Node<K, V> {
         }
     }
 
+    /// Removes some of the keys from `first` through `last`, and returns how many. `first` must be in this subtree.
+    pub(super) fn remove_some<Q: Ord + ?Sized>(&mut self, first: &Q, last: &Q) -> usize
+    where
+        K: Borrow<Q>,
+    {
+        match self {
+            Node::Leaf(items) => {
+                let start = items.partition_point(|(key, _)| key.borrow() < first);
+                let end = items.partition_point(|(key, _)| key.borrow() <= last);
+                items.drain(start..end).len()
+            }
+            Node::Inner(children) => {
+                let (start, end) = (child_at(children, first), child_at(children, last));
+                if start + 1 < end {
+                    return children.drain(start + 1..end).map(|child| child.node.key_count()).sum();
+                }
+                let count = Arc::make_mut(&mut children[start].node).remove_some(first, last);
+                rebalance(children, start);
+                count
+            }
+        }
+    }
+
+    fn key_count(&self) -> usize {
+        match self {
+            Node::Leaf(items) => items.len(),
+            Node::Inner(children) => children.iter().map(|child| child.node.key_count()).sum(),
+        }
+    }
+
     /// Splits off the upper half of a node that is too long.
     pub(super) fn split(&mut self) -> Option<Child<K, V>> {
         fn upper_half<T>(all: &mut Vec<T>) -> Vec<T> {

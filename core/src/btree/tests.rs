@@ -52,6 +52,22 @@ fn a_map_and_its_snapshots_behave_like_separate_maps(runs: Vec<(bool, u16, u8, u
     snapshots.iter().for_each(|(map, model, key)| assert_equal(map, model, key));
 }
 
+#[quickcheck]
+fn removing_a_range_changes_no_other_key_and_no_snapshot(count: u16, ranges: Vec<(u16, u16)>) {
+    let key = |number: u16| (number % 5000).to_string().into_bytes();
+    let mut model: BTreeMap<_, _> =
+        (0..count % 5000).map(|n| (key(n), u64::from(n) * 7919 % 10_007)).collect();
+    let mut map = Map::new();
+    model.iter().for_each(|(key, value)| _ = map.insert(key.clone(), *value));
+    let snapshot = (map.clone(), model.clone());
+    for (first, last) in ranges.into_iter().take(4).chain([(0, 999)]).map(|(a, b)| (key(a), key(b))) {
+        map.remove_range(&first, &last);
+        model.retain(|key, _| !(&first..=&last).contains(&key));
+        assert_equal(&map, &model, &first);
+    }
+    assert_equal(&snapshot.0, &snapshot.1, b"100");
+}
+
 #[test]
 fn a_replaced_or_removed_key_is_freed() {
     let (keys, mut set) = ((0..2000).map(Arc::new).collect::<Vec<_>>(), Set::new());

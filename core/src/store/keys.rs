@@ -7,7 +7,7 @@ use core::cmp::Ordering;
 
 use bytes::Bytes;
 
-use super::{Entry, SessionId, Store};
+use super::{Entry, SessionId, Store, is_below};
 use crate::btree::{Map, Set};
 
 /// Maximum number of tombstones, which make a prefix's index increase on a delete. Above the limit, the older half is
@@ -42,6 +42,12 @@ impl Keys {
     /// All entries with this prefix, in byte order.
     pub(super) fn with_prefix<'a>(&'a self, prefix: &'a [u8]) -> impl Iterator<Item = &'a Entry> {
         self.entries_from(prefix).take_while(move |entry| entry.key.starts_with(prefix))
+    }
+
+    /// The entries that an operation on this prefix includes.
+    pub(super) fn below<'a>(&'a self, prefix: &'a [u8]) -> impl Iterator<Item = &'a Arc<Entry>> {
+        let entries = self.entries.iter_after(|entry| *entry.0.key < *prefix).map(|(entry, _)| &entry.0);
+        entries.take_while(|entry| entry.key.starts_with(prefix)).filter(|entry| is_below(&entry.key, prefix))
     }
 
     pub(super) fn entries_from<'a>(&'a self, start: &[u8]) -> impl Iterator<Item = &'a Entry> + use<'a> {
@@ -84,6 +90,28 @@ impl Keys {
         before
     }
 
+    /// Removes the entries of these keys. Keys that are also adjacent in the store are removed as one range.
+    pub(super) fn remove_all(&mut self, mut keys: &[Bytes]) {
+        while let [first, _, ..] = keys {
+            let entries = self.entries.iter_after(|entry| entry.0.key < first).map(|(entry, _)| &*entry.0);
+            let (mut count, mut freed) = (0, 0);
+            for (entry, _) in entries.zip(keys).take_while(|(entry, key)| entry.key == key) {
+                entry.session.map(|session| self.held.remove(&(session, entry.key.clone())));
+                freed += Store::entry_size(&entry.key, &entry.value);
+                count += 1;
+            }
+            self.bytes -= freed;
+            self.replaced_bytes += freed;
+            match &keys[..count] {
+                [] => {}
+                [only] => drop(self.entries.remove(&only[..])),
+                [.., last] => self.entries.remove_range(&first[..], &last[..]),
+            }
+            keys = &keys[count.max(1)..];
+        }
+        keys.iter().for_each(|last| drop(self.replace(last, None)));
+    }
+
     /// Records the index of a committed write.
     pub(super) fn written(&mut self, key: &Bytes, index: u64) {
         self.index = self.index.max(index);
@@ -93,22 +121,35 @@ impl Keys {
         }
     }
 
-    /// Records the index of a committed delete.
-    pub(super) fn deleted(&mut self, key: &Bytes, index: u64) {
+    /// Records the index of `count` consecutive deletes in a commit.
+    pub(super) fn deleted<'a>(&mut self, keys: impl Iterator<Item = &'a Bytes>, count: usize, index: u64) {
         self.index = self.index.max(index);
+        if count > DELETES_MAX {
+            self.forget_until(index);
+        } else {
+            keys.for_each(|key| self.add_tombstone(key, index));
+        }
+    }
+
+    fn add_tombstone(&mut self, key: &[u8], index: u64) {
         if key.len() > DELETED_KEY_BYTES_MAX {
             self.forgotten = self.forgotten.max(index);
             return;
         }
-        self.deletes.insert(key.clone(), index);
+        // The key may be a slice of a much larger buffer.
+        self.deletes.insert(Bytes::copy_from_slice(key), index);
         if self.deletes.len() > DELETES_MAX {
             // If one commit made all these deletes, they share an index and are all dropped.
             let mut indexes: Vec<u64> = self.deletes.values().copied().collect();
             let (_, middle, _) = indexes.select_nth_unstable(DELETES_MAX / 2);
-            let middle = *middle;
-            self.forgotten = self.forgotten.max(middle);
-            self.deletes.retain(|index| *index > middle);
+            self.forget_until(*middle);
         }
+    }
+
+    /// Drops the tombstones up to this index.
+    fn forget_until(&mut self, last: u64) {
+        self.forgotten = self.forgotten.max(last);
+        self.deletes.retain(|index| *index > last);
     }
 
     /// Restores a key to its state in `kept`.

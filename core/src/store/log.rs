@@ -80,7 +80,7 @@ pub type Read = LogContents;
 /// Starts a log with a full dump of the store.
 pub fn start(out: &mut Vec<u8>, dump: &Commit) {
     log::start(out);
-    entry(out, STORE, |writer| {
+    entry(out, &mut Vec::new(), STORE, |writer| {
         writer.uint(FORMAT);
     });
     append(out, dump);
@@ -88,10 +88,11 @@ pub fn start(out: &mut Vec<u8>, dump: &Commit) {
 
 /// Appends a commit.
 pub fn append(out: &mut Vec<u8>, commit: &Commit) {
+    let buffer = &mut Vec::new();
     for change in &commit.changes {
-        write(out, change);
+        write(out, buffer, change);
     }
-    entry(out, COMMIT, |writer| {
+    entry(out, buffer, COMMIT, |writer| {
         writer.uint(commit.index);
     });
 }
@@ -109,16 +110,17 @@ pub fn append_dump(out: &mut Vec<u8>, Commit { index, changes }: Commit) {
     }
 }
 
-fn entry(out: &mut Vec<u8>, key: &[u8], write: impl FnOnce(&mut Writer<'_, Vec<u8>>)) {
-    let mut value = Vec::new();
-    write(&mut Writer::new(&mut value, Dialect::Rpc));
-    log::append(out, log::Entry::Put { key, value: &value })
+/// Appends an entry. Its value is assembled in `buffer`.
+fn entry(out: &mut Vec<u8>, buffer: &mut Vec<u8>, key: &[u8], write: impl FnOnce(&mut Writer<'_, Vec<u8>>)) {
+    buffer.clear();
+    write(&mut Writer::new(buffer, Dialect::Rpc));
+    log::append(out, log::Entry::Put { key, value: buffer })
         .expect("the store takes nothing larger than a log does");
 }
 
-fn write(out: &mut Vec<u8>, change: &Change) {
+fn write(out: &mut Vec<u8>, buffer: &mut Vec<u8>, change: &Change) {
     match change {
-        Change::Put(it) => entry(out, PUT, |writer| {
+        Change::Put(it) => entry(out, buffer, PUT, |writer| {
             writer.array(7).bytes(&it.key).bytes(&it.value).uint(it.flags).uint(it.lock_index);
             match it.session {
                 Some(session) => writer.bytes(&session.to_bytes()),
@@ -126,10 +128,10 @@ fn write(out: &mut Vec<u8>, change: &Change) {
             };
             writer.uint(it.create_index).uint(it.modify_index);
         }),
-        Change::Delete { key, index } => entry(out, DELETE, |writer| {
+        Change::Delete { key, index } => entry(out, buffer, DELETE, |writer| {
             writer.array(2).bytes(key).uint(*index);
         }),
-        Change::Begin(it) => entry(out, BEGIN, |writer| {
+        Change::Begin(it) => entry(out, buffer, BEGIN, |writer| {
             writer.array(11).bytes(&it.id.to_bytes()).str(&it.name).str(&it.node).uint(nanos(it.lock_delay));
             writer.uint(u64::from(it.behavior == Behavior::Delete)).uint(nanos(it.ttl)).str(&it.ttl_text);
             for checks in [&it.node_checks, &it.service_checks, &it.checks] {
@@ -140,13 +142,13 @@ fn write(out: &mut Vec<u8>, change: &Change) {
             }
             writer.uint(it.create_index);
         }),
-        Change::End(id) => entry(out, END, |writer| {
+        Change::End(id) => entry(out, buffer, END, |writer| {
             writer.array(1).bytes(&id.to_bytes());
         }),
-        Change::Delay { key, time } => entry(out, DELAY, |writer| {
+        Change::Delay { key, time } => entry(out, buffer, DELAY, |writer| {
             writer.array(2).bytes(key).uint(nanos(*time));
         }),
-        Change::Indexes { keys, sessions, forgotten } => entry(out, INDEXES, |writer| {
+        Change::Indexes { keys, sessions, forgotten } => entry(out, buffer, INDEXES, |writer| {
             writer.array(3).uint(*keys).uint(*sessions).uint(*forgotten);
         }),
     }
@@ -209,6 +211,52 @@ pub fn decode_commits<'a>(entries: impl Iterator<Item = log::Entry<'a>>) -> Resu
         }
     }
     if changes.is_empty() { Ok(commits) } else { Err(Malformed::Truncated) }
+}
+
+/// Consecutive changes of a commit.
+#[doc(hidden)]
+pub enum Run {
+    /// As [`Change`]s, these would take several times the memory.
+    Deletes {
+        index: u64,
+        keys: Vec<Bytes>,
+    },
+    Others(Vec<Change>),
+}
+
+/// As [`decode_commits`], for a log that has only commits. Returns the index and the changes of each. Deleted keys share
+/// the memory of `bytes`.
+///
+/// # Errors
+/// The log is damaged, an entry is unknown or invalid, or the last commit is incomplete.
+#[doc(hidden)]
+pub fn decode_runs(bytes: &Bytes) -> Result<Vec<(u64, Vec<Run>)>, Malformed> {
+    let (replay, mut commits, mut runs, mut decoded) =
+        (log::replay(bytes), Vec::new(), Vec::new(), Vec::new());
+    for entry in replay.entries() {
+        if let log::Entry::Put { key: DELETE, value } = entry {
+            let (key, next) = delete(&mut Reader::new(value))?;
+            match runs.last_mut() {
+                Some(Run::Deletes { index, keys }) if *index == next => keys.push(bytes.slice_ref(key)),
+                _ => runs.push(Run::Deletes { index: next, keys: alloc::vec![bytes.slice_ref(key)] }),
+            }
+            continue;
+        }
+        match (decode(entry, &mut decoded)?, runs.last_mut()) {
+            (Some(index), _) => commits.push((index, core::mem::take(&mut runs))),
+            _ if decoded.is_empty() => return Err(Malformed::Type),
+            (None, Some(Run::Others(changes))) => changes.append(&mut decoded),
+            (None, _) => runs.push(Run::Others(core::mem::take(&mut decoded))),
+        }
+    }
+    if runs.is_empty() && replay.fault().is_none() { Ok(commits) } else { Err(Malformed::Truncated) }
+}
+
+/// The key and the index of a `delete` entry.
+fn delete<'a>(reader: &mut Reader<'a>) -> Result<(&'a [u8], u64), Malformed> {
+    reader.array_len()?;
+    let (key, index) = (reader.bytes()?, reader.u64()?);
+    if key.len() <= ENTRY_BYTES_MAX { Ok((key, index)) } else { Err(Malformed::TooLarge) }
 }
 
 /// The format version, if `entry` is the header entry of a store's log.

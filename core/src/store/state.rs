@@ -1,5 +1,6 @@
 //! The store's state machine. It takes operations, sessions and the time, and returns results and commits.
 
+mod deletes;
 mod size;
 mod snapshots;
 mod undo;
@@ -11,7 +12,7 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
-use super::entry::is_below;
+use self::deletes::{deleted_key, take_deletes};
 use super::keys::Keys;
 use super::{
     Behavior, Change, Commit, Condition, Entry, Failed, Failure, LOCK_DELAY_MAX, Operation,
@@ -143,6 +144,10 @@ impl Store {
     ///
     /// Returns a commit only if something changed. Writing an identical entry changes nothing.
     pub fn transact(&mut self, now: Time, operations: &[Operation]) -> (Outcome, Option<Commit>) {
+        // It cannot fail, so the previous entries are not needed.
+        if let [Operation::DeleteTree { prefix }] = operations {
+            return (Ok(Vec::new()), self.delete_tree(prefix));
+        }
         let (mut results, mut failed, mut before) = (Vec::new(), Vec::new(), Vec::new());
         for (at, operation) in operations.iter().enumerate() {
             match self.carry_out(now, operation, &mut results, &mut before) {
@@ -183,9 +188,8 @@ impl Store {
                 before.push((key.clone(), self.keys.replace(key, None)));
             }
             Operation::DeleteTree { prefix } => {
-                let below = self.keys.with_prefix(prefix).filter(|entry| is_below(&entry.key, prefix));
-                let keys: Vec<Bytes> = below.map(|entry| entry.key.clone()).collect();
-                before.extend(keys.into_iter().map(|key| (key.clone(), self.keys.replace(&key, None))));
+                let entries: Vec<_> = self.keys.below(prefix).cloned().map(Some).collect();
+                before.extend(self.remove_tree(prefix).into_iter().zip(entries));
             }
             Operation::Get { key } => {
                 self.check_key(key)?;
@@ -193,8 +197,7 @@ impl Store {
             }
             Operation::GetTree { prefix } => {
                 self.check_key(prefix)?;
-                let below = self.keys.with_prefix(prefix).filter(|entry| is_below(&entry.key, prefix));
-                results.extend(below.cloned());
+                results.extend(self.keys.below(prefix).map(|entry| Entry::clone(entry)));
             }
             Operation::CheckIndex { key, index } => {
                 self.check_key(key)?;
@@ -295,10 +298,12 @@ impl Store {
     fn finish(&mut self, changes: Vec<Change>) -> Commit {
         self.index += 1;
         let index = self.index;
-        for change in &changes {
-            match change {
+        for run in changes.chunk_by(|a, b| deleted_key(a).and(deleted_key(b)).is_some()) {
+            match &run[0] {
                 Change::Put(Entry { key, .. }) => self.keys.written(key, index),
-                Change::Delete { key, .. } => self.keys.deleted(key, index),
+                Change::Delete { .. } => {
+                    self.keys.deleted(run.iter().filter_map(deleted_key), run.len(), index)
+                }
                 Change::Begin(_) | Change::End(_) => self.sessions_index = index,
                 Change::Delay { .. } | Change::Indexes { .. } => {}
             }
@@ -387,7 +392,8 @@ impl Store {
     /// than it would have, but never shorter.
     pub fn apply(&mut self, now: Time, commit: Commit) {
         self.index = self.index.max(commit.index);
-        for change in commit.changes {
+        let mut changes = commit.changes.into_iter();
+        while let Some(change) = changes.next() {
             match change {
                 Change::Put(entry) => {
                     let (key, index) = (entry.key.clone(), entry.modify_index);
@@ -399,8 +405,7 @@ impl Store {
                     self.keys.written(&key, index);
                 }
                 Change::Delete { key, index } => {
-                    self.keys.replace(&key, None);
-                    self.keys.deleted(&key, index);
+                    self.apply_deletes(index, &take_deletes(key, index, &mut changes));
                 }
                 Change::Begin(session) => {
                     self.sessions_index = self.sessions_index.max(session.modify_index);

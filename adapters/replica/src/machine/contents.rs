@@ -4,6 +4,7 @@ use std::io;
 
 use bytes::Bytes;
 use openraft::EntryPayload;
+use tidings_core::store::log::Run;
 use tidings_core::store::{self, Change, Commit, Store};
 use tidings_core::{Malformed, Time, log};
 
@@ -96,29 +97,30 @@ impl Contents {
         Ok(Effect::None)
     }
 
+    /// Returns the changes, for [`report`].
+    ///
     /// # Errors
     /// The batch cannot be decoded. Nothing has changed.
-    pub(crate) fn apply_batch(
-        &mut self,
-        pieces: &[Bytes],
-        now: Time,
-        mut report: impl FnMut(&[Change]),
-    ) -> io::Result<()> {
+    pub(crate) fn apply_batch(&mut self, pieces: &[Bytes], now: Time) -> io::Result<Vec<Run>> {
         let commits = decode_batch(pieces).map_err(|error| {
             io::Error::other(format!(
                 "cannot decode a commit, which a newer version may have written: {error}"
             ))
         })?;
-        for Commit { index, changes } in commits {
-            self.raise(index - u64::from(!changes.is_empty() && index > 0));
-            let mut changes = changes.into_iter().peekable();
-            while changes.peek().is_some() {
-                let changes: Vec<Change> = changes.by_ref().take(CHANGES_PER_REPORT).collect();
-                report(&changes);
-                self.store.apply(now, Commit { index, changes });
+        for (index, runs) in &commits {
+            self.raise(index - u64::from(!runs.is_empty() && *index > 0));
+            let commit = |changes: &[Change]| Commit { index: *index, changes: changes.to_vec() };
+            self.store.apply(now, commit(&[]));
+            for run in runs {
+                match run {
+                    Run::Deletes { index, keys } => self.store.apply_deletes(*index, keys),
+                    Run::Others(all) => {
+                        all.chunks(CHANGES_PER_REPORT).for_each(|it| self.store.apply(now, commit(it)))
+                    }
+                }
             }
         }
-        Ok(())
+        Ok(commits.into_iter().flat_map(|(_, runs)| runs).collect())
     }
 
     /// Skips all indexes up to this one.
@@ -132,13 +134,22 @@ impl Contents {
     }
 }
 
-fn decode_batch(pieces: &[Bytes]) -> Result<Vec<Commit>, Malformed> {
+fn decode_batch(pieces: &[Bytes]) -> Result<Vec<(u64, Vec<Run>)>, Malformed> {
     let mut bytes = Vec::with_capacity(log::HEADER.len() + pieces.iter().map(Bytes::len).sum::<usize>());
     log::start(&mut bytes);
     pieces.iter().for_each(|piece| bytes.extend_from_slice(piece));
-    let replay = log::replay(&bytes);
-    if replay.fault().is_some() {
-        return Err(Malformed::Truncated);
+    store::log::decode_runs(&bytes.into())
+}
+
+/// Passes changes to `receive`, a few at a time.
+pub(super) fn report(run: Run, receive: impl Fn(&[Change])) {
+    match run {
+        Run::Others(changes) => changes.chunks(CHANGES_PER_REPORT).for_each(receive),
+        Run::Deletes { index, keys } => {
+            let mut changes = keys.into_iter().map(|key| Change::Delete { key, index });
+            while changes.len() > 0 {
+                receive(&Vec::from_iter(changes.by_ref().take(CHANGES_PER_REPORT)));
+            }
+        }
     }
-    store::log::decode_commits(replay.entries())
 }

@@ -256,9 +256,9 @@ impl Machine {
             if piece.is_last && (piece.bytes.len() > INLINE_BYTES_MAX || !self.contents().incomplete.is_empty()));
         let (machine, is_recent) = (self.clone(), lock(&self.0.recent).contains(&Instant::now()));
         let apply = move || {
-            let (mut reports, mut old, mut is_marker) = (Vec::new(), None, false);
+            let (mut changes, mut old, mut is_marker) = (Vec::new(), None, false);
             let step = |contents: &mut Contents| match contents.accept(entry, unchecked)? {
-                Effect::None => Ok(true),
+                Effect::None => io::Result::Ok(true),
                 Effect::Skipped => Ok(false),
                 Effect::Marker => {
                     is_marker = true;
@@ -266,7 +266,8 @@ impl Machine {
                 }
                 Effect::Batch(_) if bug!(machine.0.host, SkipsWrite) => Ok(true),
                 Effect::Batch(pieces) => {
-                    contents.apply_batch(&pieces, now, |it| reports.push(it.to_vec())).map(|()| true)
+                    changes = contents.apply_batch(&pieces, now)?;
+                    Ok(true)
                 }
             };
             let took_effect = if is_large {
@@ -281,8 +282,12 @@ impl Machine {
             let store = &machine.contents().store;
             machine.0.size.store(store.size(), Ordering::Relaxed);
             machine.0.is_new.store(store.index() == 0, Ordering::Relaxed);
-            reports.into_iter().for_each(|changes| machine.0.host.on_changes(&changes, is_recent));
+            for run in changes {
+                contents::report(run, |changes| machine.0.host.on_changes(changes, is_recent));
+            }
             drop(applying);
+            // Later writes need not wait until the deleted entries are freed.
+            old.into_iter().for_each(|old| machine.0.host.offload(Box::new(move || drop(old))));
             Ok(took_effect)
         };
         if is_large { offload(&**host, apply).await? } else { apply() }

@@ -171,7 +171,7 @@ fn a_replica_stops_at_an_unknown_record_or_a_repeated_position() {
     let (mut contents, mut unknown) = (Contents::default(), Vec::new());
     put(&mut unknown, b"later", |w| _ = w.array(0));
     let batch = [unknown.into(), commit(&mut Store::new(), "a")];
-    assert!(contents.apply_batch(&batch, Time::ZERO, |_| {}).is_err() && contents.store().is_empty());
+    assert!(contents.apply_batch(&batch, Time::ZERO).is_err() && contents.store().is_empty());
     assert!(contents.accept(piece(3, 0, true, Bytes::new()), Default::default()).is_ok());
     assert!(contents.accept(piece(3, 0, true, Bytes::new()), Default::default()).is_err());
 }

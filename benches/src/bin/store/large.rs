@@ -16,7 +16,7 @@ use crate::client::call;
 use crate::clusters;
 use crate::soak::{run_command, write_large_values};
 
-const ALL: &str = "/v1/kv/service/?recurse";
+pub(crate) const ALL: &str = "/v1/kv/service/?recurse";
 const SLOW_READERS: usize = 8;
 /// The counters that no step may change.
 const COUNTERS: [&str; 2] = ["tidings_store_takeovers", "tidings_memberlist_msg_suspect"];
@@ -87,7 +87,7 @@ pub(crate) async fn run(options: &Options, dir: &Path, data: &str) -> Result<(),
     watch.report("Reading again, and compacting").await
 }
 
-async fn connect(addr: SocketAddr) -> Result<Connection, Failure> {
+pub(crate) async fn connect(addr: SocketAddr) -> Result<Connection, Failure> {
     Connection::open(addr, 0).await.map_err(|error| error.to_string())
 }
 
@@ -164,7 +164,11 @@ impl Bystanders {
 }
 
 /// Sends a request every 20 ms, until the receiver is dropped.
-fn repeat(addr: SocketAddr, method: &'static str, path: String) -> Receiver<Result<Duration, Failure>> {
+pub(crate) fn repeat(
+    addr: SocketAddr,
+    method: &'static str,
+    path: String,
+) -> Receiver<Result<Duration, Failure>> {
     let (sender, results) = mpsc::channel();
     std::thread::spawn(move || {
         let requests = async {

@@ -7,10 +7,12 @@
 //! 2) each, and the table shows the median of three rounds. Each kind of failover happens FAILOVERS times (default 5).
 //!
 //! `store --soak MINUTES` instead checks that load, snapshots and the largest restore cause no election.
+//! `store --delete KEYS [--consul PATH]` measures the deletion of a tree.
 //! `store --large keys` and `store --large values` check that no large request disturbs the cluster or its other clients.
 
 mod client;
 mod clusters;
+mod deletes;
 mod failover;
 mod large;
 mod soak;
@@ -44,11 +46,15 @@ fn main() -> ExitCode {
     };
     let (consul, etcd, soak) =
         (value("--consul").map(PathBuf::from), value("--etcd").map(PathBuf::from), value("--soak"));
-    let large = value("--large");
+    let (large, delete) = (value("--large"), value("--delete"));
     fleet::measure_with(words, Duration::from_secs(6 * 3600), &[2, 5], async |options| {
         let dir = Directory::new("store")?;
         if let Some(data) = large {
             return large::run(&options, dir.path(), &data).await;
+        }
+        if let Some(keys) = delete {
+            let keys = keys.parse().map_err(|_| "--delete needs a number of keys")?;
+            return deletes::run(&options, dir.path(), consul.as_deref(), keys).await;
         }
         let Some(minutes) = soak else { return compare(&options, dir.path(), consul, etcd).await };
         let minutes: u8 = minutes.parse().map_err(|_| "--soak needs a number of minutes, up to 255")?;

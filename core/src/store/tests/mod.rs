@@ -1,5 +1,6 @@
 //! Tests of the store: against behavior recorded from Consul, by properties, and against a model.
 
+mod deletes;
 mod laws;
 mod log;
 mod model;
