@@ -47,7 +47,7 @@ pub(crate) struct Loaded {
     pub(crate) notes: Notes,
     /// The latest that are known to be committed.
     pub(crate) voters: Voters,
-    pub(crate) is_torn: bool,
+    pub(crate) damage: Option<Damage>,
     /// Set if this many bytes of `replica.log` hold exactly `journal`.
     pub(crate) reusable_len: Option<u64>,
 }
@@ -134,7 +134,7 @@ pub(crate) fn examine(
         snapshot_len: store.len(),
         journal,
         notes,
-        is_torn: log.damage == Some(Damage::Torn),
+        damage: log.damage,
         reusable_len: is_reusable.then_some(log.intact_len as u64),
     })))
 }

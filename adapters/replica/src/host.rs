@@ -19,6 +19,9 @@ pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 pub struct Settings {
     /// The name of this agent.
     pub node: String,
+    /// The operator vouches that this is the latest copy of the replica that this node has held, and that no other copy will
+    /// run. Naming the node keeps a forgotten setting from vouching for a later clone.
+    pub renamed_from: Option<String>,
     /// The number of voters that the store should have: 3 or 5, or 1 after it has shrunk.
     pub voters: u8,
     /// See [`Advert::bootstrap_expect`].
@@ -43,6 +46,7 @@ impl Settings {
     pub fn new(node: &str, voters: u8) -> Settings {
         Settings {
             node: node.to_owned(),
+            renamed_from: None,
             voters,
             bootstrap_expect: None,
             is_elastic: false,

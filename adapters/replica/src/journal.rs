@@ -40,7 +40,7 @@ const VOTE_RECORD_BYTES_MAX: usize = KEY_OFFSET + BATCH.len() + 16 + 21;
 const COMMITTED: u64 = 1 << 61;
 
 /// What a replica may have acknowledged and then lost, because the last batch of its log was damaged or it may be a clone.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Lost {
     #[default]
     Nothing,

@@ -58,8 +58,9 @@
 //! | `leader` | serving requests, and what they cost |
 //! | `membership`, `links` | growth, replacement and `leave`, and the measurements behind them |
 //! | `compaction`, `space` | keeping the files within the disk |
+//! | `permissions` | whether a replica may vote, lead and serve |
 //! | `audit`, `evidence` | comparing the replicas, repairing one that differs, and renamed hosts |
-//! | `doubt`, `repair` | voting after the last record of the log was damaged, or after a rename |
+//! | `repair` | voting after the last record of the log was damaged, or after a rename |
 //! | `machine` | applying the log, snapshots and checksums |
 //! | `log_store` | the log in memory, and its writer |
 //! | `files`, `recover` | opening, creating and recovering a data directory |
@@ -71,7 +72,6 @@
 mod audit;
 mod codec;
 mod compaction;
-mod doubt;
 mod evidence;
 mod files;
 mod fuzz;
@@ -85,6 +85,7 @@ mod member;
 mod membership;
 mod message;
 mod network;
+mod permissions;
 mod recover;
 mod repair;
 mod replica;

@@ -20,8 +20,8 @@ use crate::log_store::LogStore;
 use crate::machine::Machine;
 use crate::membership::{self, Roster};
 use crate::message::{ENTRIES_MAX, Request};
-use crate::network::{Network, Standing};
-use crate::repair;
+use crate::network::Network;
+use crate::permissions::Standing;
 use crate::replica::Shared;
 use crate::runtime;
 use crate::snapshot::Identity;
@@ -101,7 +101,10 @@ fn library_config(settings: &Settings) -> Config {
         enable_elect: false,
         enable_pre_vote: Some(true),
         enable_leader_restore: Some(false),
-        // A follower that has dropped a damaged record needs those entries again.
+        // A follower that has dropped a damaged record, or a clone that has taken over, needs acknowledged entries again.
+        // The library warns that such a follower could help to elect a leader that lacks them, but ours is in doubt until
+        // it has them, and an empty disk has a new ID. A disk that was rolled back is a risk with either setting. Sending
+        // the entries again ends that risk, whereas the default would stop the healthy leader.
         allow_log_reversion: Some(true),
         max_payload_entries: ENTRIES_MAX as u64,
         // The library counts entries, whose sizes vary. `compact` counts bytes.
@@ -113,7 +116,7 @@ fn library_config(settings: &Settings) -> Config {
 
 /// Runs a replica from its files.
 pub(crate) async fn run(shared: &Arc<Shared>, loaded: Loaded) -> Ended {
-    let audit = Audit::new(loaded.voters.clone());
+    let audit = Audit::new(&loaded);
     let Loaded { snapshot, snapshot_len, journal, notes, reusable_len, .. } = loaded;
     let (host, identity) =
         (&shared.host, Identity { node: shared.settings.node.clone(), ..snapshot.identity.clone() });
@@ -122,7 +125,7 @@ pub(crate) async fn run(shared: &Arc<Shared>, loaded: Loaded) -> Ended {
     if free < shared.settings.free_min() {
         return Ended::Failed(io::Error::other("its disk is full. Free some space, or enlarge the disk"));
     }
-    let (reused_len, lost) = (reusable_len.filter(|len| *len > free / 2), journal.lost);
+    let reused_len = reusable_len.filter(|len| *len > free / 2);
     if let Some(len) = reused_len
         && let Err(error) = host.reuse_log(len).await
     {
@@ -134,7 +137,6 @@ pub(crate) async fn run(shared: &Arc<Shared>, loaded: Loaded) -> Ended {
     let _stop_writer = OnDrop(|| stop_writer.abort());
     let network = Network::new(Arc::clone(host), identity, Some((machine.clone(), log.clone())));
     *lock(&network.notes) = notes;
-    lock(&network.doubt).lost = lost;
     if log.sync().await.is_err() {
         return Ended::Failed(writer.await.unwrap_or_else(io::Error::other));
     }
@@ -167,7 +169,7 @@ pub(crate) async fn run(shared: &Arc<Shared>, loaded: Loaded) -> Ended {
         nonce_seed: host.random(),
         state,
     });
-    audit::standing::review(&member, &host.cluster());
+    member.review();
     shared.set_member(Some(Arc::clone(&member)));
     let unset = OnDrop(|| shared.set_member(None));
     let ended = tokio::select! {
@@ -258,7 +260,7 @@ impl Member {
     /// replica must not serve.
     pub(crate) fn staleness(&self) -> Option<Duration> {
         self.update_current_at();
-        let may_serve = !self.machine.is_new() && self.network.standing() == Standing::Trusted;
+        let may_serve = !self.machine.is_new() && self.permissions().standing == Standing::Trusted;
         lock(&self.state).current_at.filter(|_| may_serve).map(|at| at.elapsed())
     }
 
@@ -302,13 +304,12 @@ impl Member {
             self.machine.is_new() && metrics.last_applied >= self.log.last() && status.last_entry.is_some();
         status.disk_bytes = self.log.file_len() + self.machine.file_len() as u64;
         let settings = &self.shared.settings;
-        let doubt = *lock(&self.network.doubt);
-        let problem = repair::waiting(&doubt)
-            .or_else(|| (self.space().free() < settings.free_min()).then_some("has a full disk"));
+        let is_full = self.space().free() < settings.free_min();
+        let problem = (self.permissions().refusal.as_ref().map(|it| it.describe(settings)))
+            .or_else(|| is_full.then(|| format!("{} has a full disk", settings.node)));
         status.is_lagging =
             problem.is_some() || self.staleness().is_none_or(|age| age > settings.current_within());
-        status.waiting =
-            problem.map(|problem| format!("{} {problem}", settings.node)).or(status.waiting.take());
+        status.waiting = problem.or(status.waiting.take());
         status.sync_ms = self.log.sync_time().as_millis() as u64;
         status.contacts = lock(&self.roster).contacts();
         status.membership_position = membership.log_id().map_or(0, |id| id.index);
@@ -328,7 +329,7 @@ impl Member {
                         break;
                     }
                 }
-                () = self.audit.wait_until(|_| self.network.standing() != Standing::Trusted) => {
+                () = self.audit.wait_until(|| self.permissions().standing != Standing::Trusted) => {
                     sleep(self.shared.settings.heartbeat).await;
                 }
                 () = self.lead() => sleep(self.shared.settings.heartbeat).await,
@@ -440,7 +441,7 @@ impl Member {
             was_voter |= membership_config.voter_ids().any(|it| it == id);
             let contact = lock(&self.state).contact;
             // In a dispute, the leader's word is not enough.
-            if contact.elapsed() < interval || self.raft.is_leader() || self.audit.is_disputed() {
+            if contact.elapsed() < interval || self.raft.is_leader() || self.permissions().dispute.is_open() {
                 continue;
             }
             let Some(leader) = self.shared.advertised_leader() else { continue };

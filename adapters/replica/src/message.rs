@@ -70,6 +70,12 @@ pub(crate) enum Request {
     Report,
     /// Asks a voter to accept the sender's new name. The response has the voter's vote and last entry.
     Claim(Name),
+    /// Takes back a claim that will never complete. Version 0.5.0 does not know this request.
+    Withdraw {
+        claim: Name,
+        /// The sender's last complete name.
+        before: Name,
+    },
 }
 
 impl Request {
@@ -89,7 +95,7 @@ pub(crate) enum Response {
     Vote(VoteResponse<Types>),
     /// The receiver's vote after an offer of a snapshot.
     Installed(Vote),
-    /// The response to a transfer, an invitation or [`Request::IsMember`].
+    /// The response to a transfer, an invitation, a withdrawal or [`Request::IsMember`].
     Decision(bool),
     Leave(LeaveStep),
     Report(Box<Report>),
@@ -158,6 +164,10 @@ impl Request {
                 Request::Leave => _ = w.uint(8),
                 Request::Report => _ = w.uint(9),
                 Request::Claim(name) => name.write(w.uint(10)),
+                Request::Withdraw { claim, before } => {
+                    claim.write(w.uint(11));
+                    before.write(w);
+                }
             }
         });
         bytes.into()
@@ -217,6 +227,7 @@ impl Request {
                 8 => Request::Leave,
                 9 => Request::Report,
                 10 => Request::Claim(Name::read(r)?),
+                11 => Request::Withdraw { claim: Name::read(r)?, before: Name::read(r)? },
                 _ => return Err(Malformed::Type),
             };
             Ok((envelope, request))

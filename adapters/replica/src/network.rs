@@ -15,7 +15,6 @@ use openraft::raft::{
 use openraft::type_config::alias::SnapshotOf;
 use tokio::time::Instant;
 
-use crate::doubt::{Bound, Doubt};
 use crate::evidence::history::History;
 use crate::evidence::notes::{Name, Notes};
 use crate::evidence::report::Report;
@@ -24,35 +23,22 @@ use crate::links::Link;
 use crate::log_store::LogStore;
 use crate::machine::{Machine, SnapshotData};
 use crate::message::{Appended, Envelope, Request, Response, Stamp};
+use crate::permissions::Permissions;
+use crate::permissions::doubt::Bound;
 use crate::snapshot::Identity;
 use crate::status::Peer;
 use crate::types::{Types, Vote};
-
-pub(crate) const IN_DOUBT: &str = "its log may lack records that it has acknowledged";
-pub(crate) const EXCLUDED: &str = "it differs from other replicas, or its node name has changed";
-
-/// What the audit allows a replica to do.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Standing {
-    Trusted,
-    /// It may follow a leader and vote, but must not lead.
-    Following,
-    /// It must not vote, lead or serve.
-    #[default]
-    Excluded,
-}
 
 /// The sending side of one replica.
 #[derive(Clone)]
 pub(crate) struct Network {
     pub(crate) host: Arc<dyn Host>,
     pub(crate) identity: Identity,
-    pub(crate) doubt: Arc<Mutex<Doubt>>,
+    pub(crate) permissions: Arc<Mutex<Arc<Permissions>>>,
     /// By replica ID.
     pub(crate) links: Arc<Mutex<BTreeMap<u64, Link>>>,
     /// What `peers.log` holds.
     pub(crate) notes: Arc<Mutex<Notes>>,
-    standing: Arc<Mutex<Standing>>,
     /// The replicas that read only version 1 of the messages, each with its node.
     old_replicas: Arc<Mutex<BTreeSet<(u64, String)>>>,
     /// `None` if the replica is not running.
@@ -75,8 +61,8 @@ impl Network {
         identity: Identity,
         storage: Option<(Machine, LogStore)>,
     ) -> Network {
-        let (doubt, links, notes, standing, old_replicas) = Default::default();
-        Network { host, identity, doubt, links, notes, standing, old_replicas, storage }
+        let (permissions, links, notes, old_replicas) = Default::default();
+        Network { host, identity, permissions, links, notes, old_replicas, storage }
     }
 
     /// A client for the replica that is on this node, unless it has been renamed.
@@ -103,15 +89,6 @@ impl Network {
         self.name_of(replica).map_or_else(|| listed.to_owned(), |name| name.node)
     }
 
-    pub(crate) fn standing(&self) -> Standing {
-        *lock(&self.standing)
-    }
-
-    /// Returns the previous standing.
-    pub(crate) fn set_standing(&self, standing: Standing) -> Standing {
-        std::mem::replace(&mut lock(&self.standing), standing)
-    }
-
     /// A replica that gossip does not know yet counts as a current one, so that its messages are never unchecked by mistake.
     pub(crate) fn note_versions(&self, peers: &[Peer]) {
         let old = peers.iter().filter(|peer| !peer.advert.can_compare());
@@ -128,9 +105,7 @@ impl Network {
 impl Client {
     pub(crate) async fn exchange(&self, lane: Lane, request: &Request) -> io::Result<Bytes> {
         let (network, from) = (&self.network, self.network.identity.replica);
-        if request.is_consensus() && network.standing() == Standing::Excluded {
-            return Err(io::Error::other(EXCLUDED));
-        }
+        lock(&network.permissions).check_outgoing(request).map_err(io::Error::other)?;
         let node = if self.is_node_fixed { self.node.clone() } else { network.node_of(self.to, &self.node) };
         let is_old = lock(&network.old_replicas).iter().any(|it| it.0 == self.to && it.1 == node);
         let stamp = (!is_old && network.storage.is_some()).then(|| Stamp {
@@ -246,9 +221,6 @@ impl RaftNetworkV2<Types> for Client {
         request: VoteRequest<Types>,
         _: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        if !lock(&self.network.doubt).allows(&request.vote, request.last_log_id) {
-            return Err(Unreachable::from_string(IN_DOUBT).into());
-        }
         self.call_for_vote(Request::Vote(request)).await
     }
 
@@ -257,9 +229,6 @@ impl RaftNetworkV2<Types> for Client {
         request: VoteRequest<Types>,
         _: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        if !lock(&self.network.doubt).allows_log(request.last_log_id) {
-            return Err(Unreachable::from_string(IN_DOUBT).into());
-        }
         self.call_for_vote(Request::PreVote(request)).await
     }
 

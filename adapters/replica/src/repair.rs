@@ -8,33 +8,31 @@ use std::collections::BTreeSet;
 use futures_util::future::join_all;
 use tokio::time::{sleep, timeout};
 
-use crate::doubt::{Bound, Doubt};
-use crate::host::{Lane, Level, lock};
+use crate::host::{Lane, Level};
 use crate::journal::Lost;
 use crate::member::Member;
 use crate::message::Request;
-
-/// After a restart, the log does not say which of the two happened.
-const DAMAGED: &str = "has dropped a damaged last record from replica.log or was renamed, and does not vote until a \
-    leader has repaired it or all voters are running. If a voter is lost for good, run `tidings store recover`";
-
-/// What a replica with this doubt is waiting for.
-pub(crate) fn waiting(doubt: &Doubt) -> Option<&'static str> {
-    let renamed = "was renamed, and does not vote until it has caught up";
-    (!doubt.is_resolved()).then_some(if doubt.is_from_rename { renamed } else { DAMAGED })
-}
+use crate::permissions::doubt::{Bound, Doubt};
 
 /// Returns when the replica has nothing in doubt.
 pub(crate) async fn run(member: &Member) {
-    let (shared, doubt) = (&member.shared, &member.network.doubt);
-    let at_start = *lock(doubt);
-    let Some(waiting) = waiting(&at_start) else { return };
-    shared.log(
-        if at_start.is_from_rename { Level::Info } else { Level::Warn },
-        format_args!("This replica {waiting}"),
-    );
-    let patience = 2 * shared.settings.current_within();
-    while !member.log.vote().is_some_and(|vote| lock(doubt).allows(&vote, member.log.last())) {
+    let shared = &member.shared;
+    if !member.doubt().is_resolved() {
+        await_complete_log(member).await;
+        if member.log.mark_lost(Lost::Nothing).await.is_err() {
+            return;
+        }
+        member.set_doubt(Doubt::default());
+        shared.log(Level::Info, format_args!("This replica's log is complete again"));
+    }
+    // If this fails, the note is removed at the next start.
+    let _ = member.update_notes(|notes| notes.renames.former = None).await;
+}
+
+async fn await_complete_log(member: &Member) {
+    let settings = &member.shared.settings;
+    let patience = 2 * settings.current_within();
+    while !member.log.vote().is_some_and(|vote| member.permissions().doubt.allows(&vote, member.log.last())) {
         let found = tokio::select! {
             biased;
             Ok(Some(bound)) = timeout(patience, ask_leader(member)) => Some(bound),
@@ -42,13 +40,12 @@ pub(crate) async fn run(member: &Member) {
             else => None,
         };
         // Each bound is valid. An earlier one may name entries that their holder had not synced, and has lost since.
-        let known = lock(doubt).bound;
-        lock(doubt).bound = known.into_iter().chain(found).min_by_key(|bound| bound.last);
-        sleep(2 * shared.settings.heartbeat).await;
-    }
-    if member.log.mark_lost(Lost::Nothing).await.is_ok() {
-        *lock(doubt) = Doubt::default();
-        shared.log(Level::Info, format_args!("This replica's log is complete again"));
+        let doubt = member.doubt();
+        member.set_doubt(Doubt {
+            bound: doubt.bound.into_iter().chain(found).min_by_key(|it| it.last),
+            ..doubt
+        });
+        sleep(2 * settings.heartbeat).await;
     }
 }
 

@@ -10,12 +10,11 @@ use tidings_core::Malformed;
 use crate::audit::rename;
 use crate::evidence::history::History;
 use crate::evidence::notes::Origin;
-use crate::host::{BoxFuture, Lane, bug, lock};
+use crate::host::{BoxFuture, Lane, bug};
 use crate::machine::SnapshotData;
 use crate::member::Member;
 use crate::membership::departure;
 use crate::message::{Appended, Envelope, Request, Response};
-use crate::network::{EXCLUDED, IN_DOUBT, Standing};
 use crate::types::{LogId, Types, Vote, term_of};
 
 /// Why a message was not handled.
@@ -54,7 +53,7 @@ impl Member {
                 self.make_room().await;
             }
             // Nothing may be awaited between this check and passing the request to the library.
-            self.admit(sender, envelope, &request).map_err(io::Error::other)?;
+            self.admit(sender, envelope, &request)?;
             let response = match request {
                 Request::Append(request) => Response::Append(self.append(request).await?),
                 Request::Vote(request) => Response::Vote(self.vote(request).await?),
@@ -62,8 +61,9 @@ impl Member {
                 Request::TransferLeader(request) => Response::Decision(
                     self.raft.handle_transfer_leader(request).await.map_err(io::Error::other)?.is_ok(),
                 ),
-                Request::OfferSnapshot { vote, position, node } => {
-                    Response::Installed(self.install(vote, position, &node).await?)
+                Request::OfferSnapshot { vote, position, ref node } => {
+                    let admit = || self.admit(sender, envelope, &request);
+                    Response::Installed(self.install(vote, position, node, admit).await?)
                 }
                 Request::FetchSnapshot if self.knows(envelope.from) => {
                     // One read at a time bounds the memory.
@@ -78,6 +78,9 @@ impl Member {
                 Request::Leave => Response::Leave(departure::decide(self, envelope.from)?),
                 Request::Report => Response::Report(Box::new(self.report(Some(envelope.from)))),
                 Request::Claim(name) => Response::Vote(rename::accept(self, envelope.from, name).await?),
+                Request::Withdraw { claim, before } => Response::Decision(
+                    self.update_notes(|notes| notes.withdraw_claim(envelope.from, &claim, &before)).await?,
+                ),
                 Request::IsMember => {
                     self.confirm_leadership()
                         .await
@@ -89,62 +92,12 @@ impl Member {
         })
     }
 
-    /// # Errors
-    /// Why the request must not be handled.
-    fn admit(&self, sender: &str, envelope: &Envelope, request: &Request) -> Result<(), &'static str> {
-        match (request, &envelope.stamp) {
-            (Request::Report, _) => return Ok(()),
-            (_, Some(stamp)) if !bug!(self.shared.host, NoHistoryCheck) => {
-                self.check_history(&stamp.history, request)?
-            }
-            _ => {}
-        }
-        let is_excluded = self.network.standing() == Standing::Excluded;
-        if is_excluded && (request.is_consensus() || matches!(request, Request::IsMember)) {
-            return Err(EXCLUDED);
-        }
-        if request.is_consensus() && self.is_fenced(sender, envelope) {
-            return Err(
-                "one of the two replicas was renamed, and the voters have not all accepted that name",
-            );
-        }
-        let doubt = *lock(&self.network.doubt);
-        let is_allowed = match request {
-            Request::Append(AppendEntriesRequest { vote, .. }) | Request::OfferSnapshot { vote, .. } => {
-                doubt.allows_vote(vote)
-            }
-            Request::Vote(request) => doubt.allows(&request.vote, request.last_log_id),
-            _ => true,
-        };
-        if is_allowed { Ok(()) } else { Err(IN_DOUBT) }
-    }
-
-    /// Whether the sender or this replica has been replaced by a later claim to its ID, which may be its own unfinished one.
-    fn is_fenced(&self, sender: &str, Envelope { from, to, stamp, .. }: &Envelope) -> bool {
-        let known = self.network.name_of(*from);
-        let Some(stamp) = stamp else { return known.is_some_and(|name| name.node != sender) };
-        self.network.generation_of(*to) < stamp.receiver_generation
-            || known.is_some_and(|name| name.generation + u64::from(name.node != sender) > stamp.generation)
-    }
-
-    /// Checks what the library takes for granted: that no leader or winning candidate lacks a committed entry.
-    fn check_history(&self, sender: &History, request: &Request) -> Result<(), &'static str> {
-        let own = self.network.history();
-        if own.contradicts(sender) {
-            return Err("its history contradicts the sender's");
-        }
-        let would_prevail = match request {
-            // A delayed message of the current leader describes a shorter log.
-            Request::Append(AppendEntriesRequest { vote, .. }) | Request::OfferSnapshot { vote, .. } => {
-                vote.leader_id.term > own.committed_term()
-            }
-            Request::Vote(request) | Request::PreVote(request) => request.last_log_id >= self.log.last(),
-            _ => false,
-        };
-        if would_prevail && own.would_lose_commits_to(sender) {
-            return Err("it has committed entries that the sender lacks");
-        }
-        Ok(())
+    fn admit(&self, sender: &str, envelope: &Envelope, request: &Request) -> io::Result<()> {
+        let history =
+            if bug!(self.shared.host, NoHistoryCheck) { History::default() } else { self.network.history() };
+        self.permissions()
+            .check_incoming((&history, self.log.last()), sender, envelope, request)
+            .map_err(io::Error::other)
     }
 
     async fn append(&self, request: AppendEntriesRequest<Types>) -> io::Result<Appended> {
@@ -167,14 +120,21 @@ impl Member {
     }
 
     async fn pre_vote(&self, request: VoteRequest<Types>) -> io::Result<VoteResponse<Types>> {
-        let is_allowed = lock(&self.network.doubt).allows_log(request.last_log_id);
+        let is_allowed = self.permissions().doubt.allows_log(request.last_log_id);
         let mut response = self.raft.pre_vote(request).await.map_err(io::Error::other)?;
         response.vote_granted &= is_allowed && !self.log.is_election_running();
         Ok(response)
     }
 
-    /// Fetches a snapshot from the leader, and installs it.
-    async fn install(&self, vote: Vote, position: LogId, node: &str) -> io::Result<Vote> {
+    /// Fetches a snapshot from the leader, and installs it. That takes so long that the leader may be fenced meanwhile, so
+    /// `admit` is asked again before the snapshot is installed, and before it is acknowledged.
+    async fn install(
+        &self,
+        vote: Vote,
+        position: LogId,
+        node: &str,
+        admit: impl Fn() -> io::Result<()>,
+    ) -> io::Result<Vote> {
         // One at a time bounds the memory.
         let mut fetched =
             self.snapshots.try_lock().map_err(|_| io::Error::other("it is busy with another snapshot"))?;
@@ -194,6 +154,9 @@ impl Member {
         let origin = Origin { source: Some(vote.leader_id.voted_for), confirmed_by: Vec::new() };
         self.update_notes(|notes| notes.origin = origin).await?;
         let snapshot = openraft::Snapshot { meta, snapshot: SnapshotData::Decoded(snapshot, body) };
-        Ok(self.raft.install_full_snapshot(vote, snapshot).await.map_err(|it| self.machine.explain(it))?.vote)
+        admit()?;
+        let response =
+            self.raft.install_full_snapshot(vote, snapshot).await.map_err(|it| self.machine.explain(it))?;
+        admit().map(|()| response.vote)
     }
 }

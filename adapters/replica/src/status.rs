@@ -43,7 +43,7 @@ pub struct Advert {
     pub quorum: Option<Quorum>,
     /// Roughly the bytes that its disk has for the store. `None` in version 0.3.0, which also cannot hand over a voter's place.
     pub capacity: Option<u64>,
-    /// The latest version of the messages that it reads. It is 0 up to version 0.4.0, which also lacks the fields below.
+    /// The latest version of the protocol that it knows. It is 0 up to version 0.4.0, which also lacks the fields below.
     pub protocol: u8,
     /// The term and the position of the last committed change of the voters.
     pub voters_since: Option<(u64, u64)>,
@@ -64,7 +64,7 @@ pub struct Advert {
 
 impl Advert {
     /// The value of [`protocol`](Self::protocol) in this version.
-    pub const PROTOCOL: u8 = 2;
+    pub const PROTOCOL: u8 = 3;
 
     /// The lowest N among these replicas. Elastic ones count only if there are no others.
     pub fn fewest_voters<'a>(replicas: impl Iterator<Item = &'a Advert>) -> Option<u8> {
@@ -74,7 +74,12 @@ impl Advert {
     /// Whether it runs a version that compares its data with that of other replicas.
     #[must_use]
     pub const fn can_compare(&self) -> bool {
-        self.protocol >= Advert::PROTOCOL
+        self.protocol >= 2
+    }
+
+    /// Whether it runs a version that lets a renamed replica withdraw its claim.
+    pub(crate) const fn can_withdraw(&self) -> bool {
+        self.protocol >= 3
     }
 
     /// Whether this replica leads as the only voter, although `other` knows later voters. Its files were then rolled back, and

@@ -707,6 +707,7 @@ complete -c tidings -n '__tidings_is agent' -o serve-before-join -d 'Serve looku
 complete -c tidings -n '__tidings_is agent' -o service-ttl -x -d 'Remove an app that was registered through the Blued REST API if it sends no heartbeat for this many seconds [default: 60]'
 complete -c tidings -n '__tidings_is agent' -o snapshot -r -F -d 'File that records known members, so the agent can rejoin after a restart'
 complete -c tidings -n '__tidings_is agent' -o store -d 'Host the store for keys, sessions and locks on this agent, in -data-dir. To replicate it (preview), pass -store=3 to three or more agents, or -store=5 to five or more. To use etcd instead, pass -store=etcd://HOST:2379'
+complete -c tidings -n '__tidings_is agent' -o store-renamed-from -x -d 'Assert that this is the latest copy of the replica that ran under this node name, and that no other copy will run. A majority can then accept its new name. A false assertion can lose writes'
 complete -c tidings -n '__tidings_is agent' -o syslog -d 'Also log to syslog'
 complete -c tidings -n '__tidings_is agent' -o tag -x -d 'Tags to set on this node; repeatable'
 complete -c tidings -n '__tidings_is agent' -o tags-file -r -F -d 'JSON file in which the agent saves its tags so that they survive a restart; cannot be combined with -tag'

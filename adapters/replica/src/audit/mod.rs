@@ -12,31 +12,32 @@
 //! | file | purpose |
 //! |---|---|
 //! | `survey` | collects the reports |
-//! | `decision` | who is wrong |
-//! | `standing` | what this replica may do as a result |
+//! | `review` | turns them into [permissions](crate::permissions) |
 //! | `records` | schedules the checksums, and saves what the reports have shown |
 //! | `rename` | continues under another node name |
 
-mod decision;
 mod records;
 pub(crate) mod rename;
-pub(crate) mod standing;
+mod review;
 mod survey;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
-use self::decision::Witness;
 use self::survey::{Received, Survey};
 use crate::evidence::notes::Notes;
 use crate::evidence::report::{Comparison, Report, Voters};
+use crate::files::Loaded;
 use crate::host::{File, lock};
 use crate::member::{Ended, Member};
-use crate::network::Standing;
+use crate::permissions::doubt::Doubt;
+use crate::permissions::names::{Attempts, Rename, Step};
+use crate::permissions::refusal::Refusal;
+use crate::permissions::{Permissions, Standing, Witness, dispute};
 use crate::status::{Compared, Status};
 
 /// A replica that has set its files aside this often stops doing so, because they are never pruned.
@@ -46,6 +47,8 @@ const DIVERGED_COPIES_MAX: u8 = 3;
 pub(crate) struct Audit {
     /// The committed voters in the log at the start. The applied copy has them only once there is a leader.
     logged_voters: Voters,
+    /// The commit position at the start.
+    logged_position: u64,
     survey: Mutex<Survey>,
     state: Mutex<State>,
     changed: Notify,
@@ -59,38 +62,20 @@ struct State {
     comparisons: BTreeMap<String, Comparison>,
     /// The difference, and when it was found. It stays, because the checksums that show it are soon replaced.
     outvoted: Option<(Comparison, Instant)>,
-    is_disputed: bool,
-    is_renaming: bool,
-    may_rename: bool,
-    /// Why this replica is not trusted, or which difference nobody can resolve.
-    problem: Option<String>,
+    doubt: Doubt,
+    attempts: Attempts,
 }
 
 impl Audit {
-    pub(crate) fn new(logged_voters: Voters) -> Audit {
-        Audit { logged_voters, ..Audit::default() }
-    }
-
-    /// Whether this replica differs from others, and no majority is on its side.
-    pub(crate) fn is_disputed(&self) -> bool {
-        lock(&self.state).is_disputed
+    pub(crate) fn new(Loaded { voters, journal, .. }: &Loaded) -> Audit {
+        let state =
+            Mutex::new(State { doubt: Doubt { lost: journal.lost, bound: None }, ..State::default() });
+        Audit { logged_voters: voters.clone(), logged_position: journal.committed, state, ..Audit::default() }
     }
 
     /// Whether any replica is known to differ from this one.
     pub(crate) fn has_difference(&self) -> bool {
         lock(&self.state).comparisons.values().any(|it| it.is_difference())
-    }
-
-    fn is_renaming(&self) -> bool {
-        lock(&self.state).is_renaming
-    }
-
-    fn may_rename(&self) -> bool {
-        lock(&self.state).may_rename
-    }
-
-    fn on_renamed(&self) {
-        lock(&self.state).is_renaming = false;
     }
 
     fn comparison_with(&self, node: &str) -> Comparison {
@@ -101,11 +86,11 @@ impl Audit {
         lock(&self.survey).recent(member.shared.settings.heartbeat)
     }
 
-    /// Checks a condition now, and after each change of this replica's standing.
-    pub(crate) async fn wait_until(&self, holds: impl Fn(&Audit) -> bool) {
+    /// Checks a condition now, and after each change of this replica's permissions.
+    pub(crate) async fn wait_until(&self, holds: impl Fn() -> bool) {
         loop {
             let changed = self.changed.notified();
-            if holds(self) {
+            if holds() {
                 return;
             }
             changed.await;
@@ -119,30 +104,63 @@ impl Audit {
             _ => None,
         });
         status.compared = equal.collect();
-        status.is_lagging |= state.problem.is_some();
-        status.waiting = state.problem.clone().or(status.waiting.take());
     }
 }
 
 impl Member {
+    pub(crate) fn permissions(&self) -> Arc<Permissions> {
+        Arc::clone(&lock(&self.network.permissions))
+    }
+
+    /// Must follow each change of the evidence, before the next message is handled.
+    pub(crate) fn review(&self) {
+        review::review(self, &self.shared.host.cluster());
+    }
+
+    fn update_audit(&self, change: impl FnOnce(&mut State)) {
+        change(&mut lock(&self.audit.state));
+        self.review();
+    }
+
+    /// What the log says, even if an operator has vouched for it.
+    pub(crate) fn doubt(&self) -> Doubt {
+        lock(&self.audit.state).doubt
+    }
+
+    pub(crate) fn set_doubt(&self, doubt: Doubt) {
+        self.update_audit(|state| state.doubt = doubt);
+    }
+
+    fn witness<'a>(&'a self, report: &'a Report) -> Witness<'a> {
+        Witness {
+            node: &self.shared.settings.node,
+            replica: self.machine.identity().replica,
+            report,
+            is_recent: true,
+        }
+    }
+
+    /// Tells which replicas' names must be kept.
+    fn is_member(&self) -> impl Fn(u64) -> bool + use<> {
+        let (me, membership) = (self.machine.identity().replica, self.membership());
+        move |id| id == me || membership.get_node(&id).is_some()
+    }
+
     /// What this replica tells the replica `asker`.
     pub(crate) fn report(&self, asker: Option<u64>) -> Report {
-        let (applied, logged) = (self.machine.contents().progress.voters(), &self.audit.logged_voters);
-        let (is_renaming, is_outvoted) = {
-            let state = lock(&self.audit.state);
-            (state.is_renaming, state.outvoted.is_some())
-        };
+        let (permissions, progress) = (self.permissions(), &self.machine.contents().progress);
+        let is_applied = progress.meta.last_log_id.map_or(0, |id| id.index) >= self.audit.logged_position;
         let origin = lock(&self.network.notes).origin.clone();
         Report {
             history: self.network.history(),
-            voters: if logged.since > applied.since { logged.clone() } else { applied },
+            voters: if is_applied { progress.voters() } else { self.audit.logged_voters.clone() },
             checksums: self.machine.checksums().done(),
             origin,
             generation: self.network.generation_of(self.machine.identity().replica),
             asker: asker.and_then(|asker| self.network.name_of(asker)),
             is_hashing: self.machine.checksums().is_busy(),
-            is_renaming,
-            awaits_repair: is_outvoted && self.shared.diverged_copies() < DIVERGED_COPIES_MAX,
+            is_renaming: permissions.rename.is_some(),
+            awaits_repair: permissions.refusal == Some(Refusal::Outvoted),
         }
     }
 
@@ -157,6 +175,7 @@ impl Member {
             let file = notes.encode(self.machine.identity().replica);
             self.shared.host.replace(File::Peers, vec![file.into()]).await?;
             *lock(&self.network.notes) = notes;
+            self.review();
         }
         Ok(result)
     }
@@ -168,22 +187,18 @@ pub(crate) async fn run(member: &Member) -> Ended {
         biased;
         never = survey::run(member) => match never {},
         never = rename::run(member) => match never {},
+        never = rename::withdraw(member) => match never {},
         never = member.machine.checksums().run(&*member.shared.host) => match never {},
         never = records::run(member) => match never {},
         ended = await_repair(member) => ended,
     }
 }
 
-/// This replica and those that have reported. A renamed one may be a clone, and does not count yet.
-fn witnesses<'a>(me: Witness<'a>, reports: &'a [Received]) -> Vec<Witness<'a>> {
-    reports.iter().filter(|it| !it.report.is_renaming).map(Received::witness).chain([me]).collect()
-}
-
 /// Returns when this replica was outvoted and it is its turn, or when it has turned out to be a clone.
 async fn await_repair(member: &Member) -> Ended {
     let (settings, audit) = (&member.shared.settings, &member.audit);
     loop {
-        audit.wait_until(|_| member.network.standing() == Standing::Excluded).await;
+        audit.wait_until(|| member.permissions().standing == Standing::Excluded).await;
         sleep(settings.heartbeat * 2).await;
         let (outvoted, reports) = (lock(&audit.state).outvoted, audit.reports(member));
         match outvoted {
@@ -193,9 +208,9 @@ async fn await_repair(member: &Member) -> Ended {
             {
                 return Ended::Diverged(difference);
             }
-            None if audit.is_renaming() && !audit.is_disputed() => {
-                if let Some(holder) = rename::rightful_holder(member, &reports) {
-                    return Ended::Cloned(holder.to_owned());
+            None => {
+                if let Some(Rename { step: Step::Yield(holder), .. }) = &member.permissions().rename {
+                    return Ended::Cloned(holder.clone());
                 }
             }
             _ => {}
@@ -206,8 +221,8 @@ async fn await_repair(member: &Member) -> Ended {
 /// Whether a majority still runs without this replica, and no other replica is being repaired.
 fn is_turn(member: &Member, reports: &[Received]) -> bool {
     let (settings, own) = (&member.shared.settings, member.report(None));
-    let me = Witness { replica: member.machine.identity().replica, report: &own };
-    let Some(voters) = decision::newest_voters(&witnesses(me, reports)) else { return false };
+    let (me, others) = (member.witness(&own), Vec::from_iter(reports.iter().map(|it| it.witness(settings))));
+    let Some(voters) = dispute::newest_voters(&dispute::witnesses(me, &others)) else { return false };
     let recent = || reports.iter().filter(|it| it.asked.elapsed() < settings.current_within() / 2);
     let working: BTreeSet<u64> =
         recent().filter(|it| !it.report.awaits_repair).map(|it| it.replica).collect();

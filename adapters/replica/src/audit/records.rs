@@ -7,10 +7,11 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use super::survey::Received;
-use crate::evidence::notes::{Name, Notes};
+use crate::evidence::notes::Notes;
 use crate::evidence::report::{Comparison, Report};
 use crate::host::Level;
 use crate::member::Member;
+use crate::permissions::names;
 
 /// The interval between two checksums.
 const CHECKSUM_INTERVAL: Duration = Duration::from_secs(30);
@@ -77,17 +78,10 @@ async fn confirm_origin(member: &Member, own: &Report, reports: &[Received]) -> 
 
 /// Learns of renames that other voters have accepted.
 async fn adopt_names(member: &Member, own: &Report, reports: &[Received]) -> io::Result<()> {
-    let me = member.machine.identity().replica;
-    for Received { node, replica, report, .. } in reports {
-        let name = Name { node: node.clone(), generation: report.generation };
-        let is_news =
-            |known: Option<&Name>| known.is_none_or(|it| *it != name && it.generation <= name.generation);
-        let is_valid = *replica != me && name.generation > 0 && !report.is_renaming;
-        if is_valid
-            && is_news(member.network.name_of(*replica).as_ref())
-            && !own.history.contradicts(&report.history)
-        {
-            member.set_name(*replica, |known| is_news(known).then(|| name.clone())).await?;
+    for other in reports {
+        if let Some(name) = names::completed(member.witness(own), other.witness(&member.shared.settings)) {
+            let is_member = member.is_member();
+            member.update_notes(|notes| notes.adopt_name(other.replica, name, is_member)).await?;
         }
     }
     Ok(())

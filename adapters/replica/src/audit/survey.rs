@@ -8,13 +8,12 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-use super::decision::Witness;
-use super::standing::review;
+use super::review::review;
 use crate::codec::MEMBERS_MAX;
 use crate::evidence::report::{Comparison, Report};
-use crate::host::{Lane, lock};
+use crate::host::{Lane, Settings, lock};
 use crate::member::Member;
-use crate::network::Standing;
+use crate::permissions::{Standing, Witness};
 use crate::status::Peer;
 
 /// In heartbeats: the interval at which a replica is asked if it had the same data, and if anything is unclear.
@@ -33,8 +32,9 @@ pub(super) struct Received {
 }
 
 impl Received {
-    pub(super) const fn witness(&self) -> Witness<'_> {
-        Witness { replica: self.replica, report: &self.report }
+    pub(super) fn witness(&self, settings: &Settings) -> Witness<'_> {
+        let is_recent = self.asked.elapsed() < settings.current_within();
+        Witness { node: &self.node, replica: self.replica, report: &self.report, is_recent }
     }
 }
 
@@ -58,6 +58,17 @@ pub(super) fn replicas_among(member: &Member, peers: &[Peer]) -> Vec<Peer> {
     replicas
 }
 
+/// Asks one replica for its report now.
+pub(super) async fn refresh(member: &Member, replica: u64, node: &str) -> Option<()> {
+    let (asked, report) =
+        (Instant::now(), member.network.client_at(replica, node, Lane::Control).report().await?);
+    lock(&member.audit.survey)
+        .0
+        .insert(node.to_owned(), Received { node: node.to_owned(), replica, report, asked });
+    member.review();
+    Some(())
+}
+
 /// Keeps the survey up to date, and has the audit review each report. A silent replica does not delay the others.
 pub(super) async fn run(member: &Member) -> Infallible {
     let (heartbeat, audit) = (member.shared.settings.heartbeat, &member.audit);
@@ -72,6 +83,7 @@ pub(super) async fn run(member: &Member) -> Infallible {
                 in_flight.remove::<String>(&node);
                 let survey = &mut lock(&audit.survey).0;
                 match report {
+                    _ if survey.get(&node).is_some_and(|it| it.asked > asked) => {}
                     Some(report) => drop(survey.insert(node.clone(), Received { node, replica, report, asked })),
                     None => drop(survey.remove(&node)),
                 }
@@ -89,7 +101,7 @@ pub(super) async fn run(member: &Member) -> Infallible {
                 && (peer.is_alive || membership.get_node(&peer.advert.replica).is_some())
         };
         for Peer { node, advert, .. } in replicas.into_iter().filter(is_worth_asking).take(MEMBERS_MAX) {
-            let is_calm = member.network.standing() == Standing::Trusted
+            let is_calm = member.permissions().standing == Standing::Trusted
                 && matches!(audit.comparison_with(&node), Comparison::Equal(_));
             let is_due =
                 last_asked.get(&node).is_none_or(|at| !is_calm && at.elapsed() >= heartbeat * BUSY_INTERVAL);

@@ -1,5 +1,6 @@
-//! The data with which replicas show each other that they agree. [`audit`](crate::audit) draws the conclusions.
+//! The data with which replicas show each other that they agree. [`permissions`](crate::permissions) draws the conclusions.
 
 pub(crate) mod history;
 pub(crate) mod notes;
+pub(crate) mod renames;
 pub(crate) mod report;

@@ -1,13 +1,17 @@
 //! `peers.log`: what a replica must remember about the other replicas, in the framing of [`tidings_core::log`].
 //!
-//! The file has one record with the key `peers`. Its MessagePack values are the format version, the replica's ID, its
+//! The first record has the key `peers`. Its MessagePack values are the format version, the replica's ID, its
 //! [`Origin`], and a list of \[replica, node name, generation\]. Versions up to 0.4.0 ignore the file.
+//!
+//! An optional second record, with the key `renames`, has the fields of [`Renames`] in order. Version 0.5.0 ignores that record,
+//! and drops it with its next change.
 
 use std::collections::BTreeMap;
 
 use tidings_core::wire::msgpack::Reader;
 use tidings_core::{Malformed, log};
 
+use super::renames::Renames;
 use crate::codec::{
     MEMBERS_MAX, Out, decode, put, read_array, read_counter, read_list, read_name, read_optional, require,
     write_optional,
@@ -15,11 +19,12 @@ use crate::codec::{
 
 pub(crate) const FORMAT: u64 = 1;
 const KEY: &[u8] = b"peers";
+const RENAMES: &[u8] = b"renames";
 /// Maximum number of names, and of confirmations.
 pub(crate) const NOTED_MAX: usize = 2 * MEMBERS_MAX;
 
 /// The node that holds a replica.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Name {
     pub(crate) node: String,
     /// Grows with each rename that other voters have accepted.
@@ -28,7 +33,7 @@ pub(crate) struct Name {
 
 /// Where a replica's data comes from. A copy proves nothing about its source, so it does not count against a replica that
 /// has never agreed with it.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Origin {
     /// The replica whose snapshot was installed last.
     pub(crate) source: Option<u64>,
@@ -36,14 +41,20 @@ pub(crate) struct Origin {
     pub(crate) confirmed_by: Vec<u64>,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Notes {
     pub(crate) origin: Origin,
     /// The replicas that were renamed, which can include this one. These names override those of the membership.
     pub(crate) names: BTreeMap<u64, Name>,
+    pub(crate) renames: Renames,
 }
 
 impl Name {
+    /// The lowest generation with which `node` can hold a replica that is known under this name.
+    pub(crate) fn next_generation(&self, node: &str) -> u64 {
+        self.generation + u64::from(self.node != node)
+    }
+
     pub(crate) fn write(&self, w: &mut Out<'_>) {
         w.str(&self.node).uint(self.generation);
     }
@@ -86,6 +97,7 @@ impl Notes {
         }
         let has_room = self.names.len() < NOTED_MAX;
         self.names.extend(has_room.then_some((replica, name)));
+        self.renames.displaced.retain(|id, _| *id != replica && self.names.contains_key(id));
         has_room
     }
 
@@ -96,6 +108,9 @@ impl Notes {
             w.array(self.names.len());
             self.names.iter().for_each(|(replica, name)| name.write(w.array(3).uint(*replica)));
         });
+        if self.renames != Renames::default() {
+            put(&mut out, RENAMES, |w| self.renames.write(w));
+        }
         out
     }
 
@@ -104,12 +119,16 @@ impl Notes {
     /// # Errors
     /// The file is damaged.
     pub(crate) fn read(file: &[u8]) -> Result<(u64, Notes), Malformed> {
+        let renames = match log::replay(file).entries().nth(1) {
+            Some(log::Entry::Put { key: RENAMES, value }) => decode(value, Renames::read)?,
+            _ => Renames::default(),
+        };
         decode(record(file).ok_or(Malformed::Truncated)?, |r| {
             require(r.u64()? == FORMAT)?;
             let (replica, origin) = (r.u64()?, Origin::read(r)?);
             let names =
                 read_list(r, NOTED_MAX, |r| read_array(r, 3).and_then(|()| Ok((r.u64()?, Name::read(r)?))))?;
-            Ok((replica, Notes { origin, names }))
+            Ok((replica, Notes { origin, names, renames }))
         })
     }
 }

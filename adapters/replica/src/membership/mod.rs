@@ -251,18 +251,17 @@ fn next_step(
     roster.departure.take_if(|it| it.has_expired(settings));
     setbacks.retain(|node, _| peers.iter().any(|it| it.node == *node));
     let is_observed = |id| members.iter().any(|it| it.state.replica == id && it.state.is_voter);
-    let renamed = membership.nodes().find_map(|(id, listed)| {
-        Some(member.network.node_of(*id, listed))
-            .filter(|node| node != listed)
-            .map(|node| Step::Rename(*id, node))
-    });
+    // A claim that may still be withdrawn is logged only for a new voter, which must not address the old name.
+    let rename = |includes_claims: bool| {
+        let (id, node) = lock(&member.network.notes).unlisted_name(membership, includes_claims)?;
+        Some(Step::Rename(id, node))
+    };
     let step = if let [_, new] = &membership.get_joint_config()[..] {
         Some(Step::SetVoters(new.clone()))
-    } else if renamed.is_some() {
-        renamed
     } else if members.len() == membership.nodes().count() && membership.voter_ids().all(is_observed) {
         let leaving = roster.departure.as_ref().map(|it| it.replica);
-        Some(Situation { leaving, ..situation(member, members, &cluster, setbacks) }.plan())
+        let step = Situation { leaving, ..situation(member, members, &cluster, setbacks) }.plan();
+        rename(matches!(step, Step::SetVoters(_))).or(Some(step))
     } else {
         None
     };

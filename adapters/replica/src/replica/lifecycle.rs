@@ -15,6 +15,7 @@ use crate::evidence::notes::Notes;
 use crate::evidence::report::Comparison;
 use crate::files::{self, Found};
 use crate::host::{File, Keep, Level, Settings, bug, lock, offload};
+use crate::journal::Damage;
 use crate::machine::contents::Contents;
 use crate::member::{self, Ended};
 use crate::snapshot::{Identity, PREDECESSORS_MAX, Progress};
@@ -106,14 +107,18 @@ impl Shared {
                 );
                 Ok(())
             }
-            Found::Replica(loaded) => {
-                if loaded.is_torn {
+            Found::Replica(mut loaded) => {
+                if loaded.damage == Some(Damage::Torn) {
                     self.log(
                         Level::Warn,
                         format_args!("Dropped an incomplete last write from {}", File::Log.name()),
                     );
                 }
                 let Identity { store, replica, .. } = loaded.snapshot.identity.clone();
+                // An operator can vouch for a rename, but not for a damaged record.
+                if loaded.damage == Some(Damage::LastBatch) && loaded.notes.renames.former.take().is_some() {
+                    self.host.replace(File::Peers, vec![loaded.notes.encode(replica).into()]).await?;
+                }
                 let voters_since = loaded.voters.since.as_ref().map(term_and_position);
                 let advert = Advert { voters_since, ..self.new_advert(replica, Some(store)) };
                 self.advertise(|old| *old = advert);

@@ -20,7 +20,7 @@ use crate::machine::contents::Contents;
 use crate::member::Member;
 use crate::membership::departure::{self, Departed, LeaveError};
 use crate::message::{Request, Response};
-use crate::network::Standing;
+use crate::permissions::Standing;
 use crate::runtime;
 use crate::server::Rejected;
 use crate::space::{Room, Space};
@@ -289,7 +289,7 @@ impl Replica {
     /// Whether the replica's files may hold data that the store does not have, so that they must not be served.
     #[must_use]
     pub fn is_distrusted(&self) -> bool {
-        self.member().is_some_and(|member| member.network.standing() != Standing::Trusted)
+        self.member().is_some_and(|member| member.permissions().standing != Standing::Trusted)
     }
 }
 

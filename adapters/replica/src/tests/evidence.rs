@@ -134,7 +134,7 @@ fn the_checksum_has_not_changed() {
 
 fn notes() -> Notes {
     let origin = Origin { source: Some(2), confirmed_by: vec![2, 3] };
-    Notes { origin, names: [(3, Name { node: "three".into(), generation: 1 })].into() }
+    Notes { origin, names: [(3, Name { node: "three".into(), generation: 1 })].into(), ..Notes::default() }
 }
 
 /// The recorded bytes are also seeds of the fuzz targets.
@@ -202,5 +202,26 @@ fn the_commit_position_survives_a_rewrite_and_never_exceeds_the_log() {
         log.extend(encode_batch(1, log.len() as u64, &items));
         let rewritten = journal::read(&journal::read(&log).unwrap().journal.encode(1)).unwrap();
         assert_eq!(rewritten.journal.committed, committed, "{items:?}");
+    }
+}
+
+#[test]
+fn unfinished_renames_follow_the_record_that_earlier_versions_read() {
+    let name = |node: &str, generation| Name { node: node.into(), generation };
+    let mut notes = notes();
+    notes.begin_claim(&name("new", 1), "one", false);
+    assert!([2, 3].into_iter().all(|replica| notes.accept_claim(replica, &name("other", 2), |_| true)));
+    let (file, plain) = (notes.encode(1), Notes { renames: Default::default(), ..notes.clone() });
+    assert!(file.starts_with(&plain.encode(1)));
+    assert_eq!(Notes::read(&file), Ok((1, notes)));
+    assert_eq!(Notes::read(&file[..file.len() - 1]), Ok((1, plain)));
+
+    let withdraw = Request::Withdraw { claim: name("new", 1), before: name("one", 0) };
+    let withdraw = withdraw.encode(&Envelope { store: "new".into(), from: 1, to: 2, stamp: None });
+    let corpus = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../fuzz/corpus");
+    for (name, bytes) in [("replica_files/renames", file), ("replica_message/withdraw", withdraw.to_vec())] {
+        assert_eq!(std::fs::read(corpus.join(name)).unwrap(), bytes, "{name}");
+        fuzz_message(&bytes);
+        fuzz_files(&bytes);
     }
 }

@@ -221,6 +221,12 @@ impl RegistryConfig {
             ("-service-ttl", settings.service_ttl != 0, rest, "-rest-addr"),
             ("store_key", !settings.store_key.is_empty(), is_replica, "-store=3 or -store=5"),
             ("store_heartbeat", !settings.store_heartbeat.is_zero(), is_replica, "-store=3 or -store=5"),
+            (
+                "-store-renamed-from",
+                !settings.store_renamed_from.is_empty(),
+                is_replica,
+                "-store=3 or -store=5",
+            ),
             ("-dev-share-store", settings.dev_share_store.is_some(), settings.dev, "-dev"),
             ("store_quota", self.store_quota.is_some(), has_own_store, "-store, -store=3 or -store=5"),
         ] {
@@ -395,6 +401,7 @@ fn replica(settings: &Settings, voters: u8) -> Result<StoreConfig, ConfigError> 
     let mut config = ReplicaConfig::new(voters, key.as_deref(), bootstrap, heartbeat);
     (config.bootstrap_expect, config.is_elastic) = (server.bootstrap_expect, server.is_elastic);
     config.is_keyless = server.is_keyless;
+    config.renamed_from = Some(settings.store_renamed_from.clone()).filter(|node| !node.is_empty());
     Ok(StoreConfig::Replicated(config))
 }
 

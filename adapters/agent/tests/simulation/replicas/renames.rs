@@ -120,3 +120,90 @@ fn an_outdated_clone_does_not_help_to_lose_a_write() {
     world.converge(secs(20)).unwrap();
     assert_eq!(world.value(1, "key"), "on n0 and n2");
 }
+
+/// Restarts a host under this name. `from` is its `store_renamed_from`.
+fn restart_as(world: &mut World, host: usize, name: &str, from: &str) {
+    world.crash(host);
+    (world.hosts[host].name, world.hosts[host].config["store_renamed_from"]) = (name.into(), from.into());
+    world.start(host);
+}
+
+#[track_caller]
+fn assert_waits(world: &mut World, client: usize, remedy: &str) {
+    world.run(secs(10));
+    let waiting = status(world, client)["replication"]["waiting"].to_string();
+    assert!(world.leader().is_none() && waiting.contains(remedy), "{waiting}");
+}
+
+#[test]
+fn a_claim_that_only_one_voter_has_accepted_has_two_ways_out() {
+    for (name, from) in [("n2", ""), ("renamed", "n2")] {
+        let (mut world, client) = with_client(1);
+        world.run(secs(5));
+        world.disk(1, |disk| disk.is_full = true);
+        restart_as(&mut world, 2, "renamed", "");
+        world.eventually("n0 has accepted the name", |world| {
+            world.status(0).unwrap().voters.contains(&"renamed".into())
+        });
+        world.retire(1);
+        assert_waits(&mut world, client, "under the name n2, or with -store-renamed-from=n2");
+        restart_as(&mut world, 2, name, from);
+        world.eventually("the store serves", |world| world.value(client, "x") == "kept");
+        assert_eq!(voters(&world), ["n0", "n1", name]);
+    }
+}
+
+#[test]
+fn only_the_flag_with_the_former_name_lets_a_majority_accept_a_rename() {
+    let (mut world, client) = with_client(1);
+    world.crash(1);
+    restart_as(&mut world, 2, "renamed", "n1");
+    world.run(secs(15));
+    assert_eq!(world.put(client, "/v1/agent/force-leave/n2?prune", "").status, 200);
+    assert_waits(&mut world, client, "-store-renamed-from=n2");
+    restart_as(&mut world, 2, "renamed", "n2");
+    world.eventually("the store serves", |world| world.value(client, "x") == "kept");
+
+    // A clone inherits the flag.
+    let clone = world.clone_host(2, "clone");
+    world.crash(2);
+    world.start(clone);
+    assert_waits(&mut world, client, "-store-renamed-from=renamed");
+    world.start(1);
+    world.converge(secs(20)).unwrap();
+}
+
+#[test]
+fn the_flag_does_not_vouch_for_a_damaged_record() {
+    let (mut world, client) = with_client(1);
+    world.crash(1);
+    world.write(0, "key", "on n0 and n2").unwrap();
+    [0, 2].into_iter().for_each(|host| world.crash(host));
+    world.disk(2, |disk| disk.damage_end(File::Log));
+    world.start(1);
+    restart_as(&mut world, 2, "renamed", "n2");
+    assert_waits(&mut world, client, "renamed has dropped a damaged last record");
+    world.start(0);
+    world.eventually("the write is read", |world| world.value(client, "key") == "on n0 and n2");
+}
+
+#[test]
+fn a_restored_majority_ignores_the_names_of_the_history_that_it_has_lost() {
+    let mut world = three_voters(1, 3, None);
+    world.run(secs(5));
+    let images = [0, 1].map(|host| world.image(host));
+    restart_as(&mut world, 1, "renamed", "");
+    world.converge(secs(10)).unwrap();
+    world.run(secs(2));
+    world.crash(2);
+    for host in [0, 1] {
+        world.restore(host, &images[host]);
+        restart_as(&mut world, host, &format!("n{host}"), "");
+    }
+    world.eventually("they take a write", |world| {
+        world.leader().is_some_and(|it| world.write(it, "later", "kept").is_ok())
+    });
+    world.start(2);
+    world.converge(secs(30)).unwrap();
+    assert_eq!((world.value(2, "later"), world.count_logged(2, "files were set aside")), ("kept".into(), 1));
+}

@@ -353,6 +353,10 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
         "store_heartbeat" => Duration(store_heartbeat),
             "Interval of the leader's heartbeats, from 50ms to 1s, which also sets the [election \
              timeout](../docs/replicated-store.md#timing). The default is 100ms, or 375ms with the `wan` profile";
+        "store_renamed_from" => Text(store_renamed_from),
+            "Assert that this is the latest copy of the replica that ran under this node name, and that no other copy will \
+             run. A majority can then accept its new name. A false assertion can lose writes",
+            flag("store-renamed-from", "name");
         "store_quota" => Int(store_quota),
             "Size above which this agent's store [rejects growth](../docs/replicated-store.md#disk-space). By default, only \
              the disk limits it",

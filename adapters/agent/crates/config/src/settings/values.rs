@@ -165,6 +165,8 @@ pub struct Settings {
     pub store_bootstrap: Option<bool>,
     /// The interval of heartbeats between replicas; 100 ms by default, or 375 ms with the `wan` profile.
     pub store_heartbeat: Duration,
+    /// The former node name of this replica, if the operator asserts that no other copy of it will run. Empty: none.
+    pub store_renamed_from: String,
     /// The size in bytes above which this agent's store rejects growth. Zero: only its disk limits it.
     pub store_quota: i64,
     /// Settings for etcd that the URL in `store` does not contain.

@@ -21,6 +21,9 @@ pub struct ReplicaConfig {
     /// A required `store_key` is missing, so the replica gets a random one at each start.
     #[doc(hidden)]
     pub is_keyless: bool,
+    /// See [`tidings_replica::Settings::renamed_from`].
+    #[doc(hidden)]
+    pub renamed_from: Option<String>,
     pub(super) heartbeat: Duration,
     pub(super) seal: Seal,
 }
@@ -35,6 +38,7 @@ impl ReplicaConfig {
             bootstrap_expect: None,
             is_elastic: false,
             is_keyless: false,
+            renamed_from: None,
             heartbeat,
             seal: Seal::new(key),
         }

@@ -83,6 +83,7 @@ impl Replicated {
             is_elastic: config.is_elastic,
             key_fingerprint: config.seal.fingerprint(),
             predecessors,
+            renamed_from: config.renamed_from.clone(),
             heartbeat: config.heartbeat,
             ..Settings::new(node, config.voters)
         };

@@ -21,7 +21,7 @@ const GROUPS: &[(&str, &str)] = &[
          http-token http-open ui rpc-addr",
     ),
     ("DNS", "dns-addr domain recursor"),
-    ("KV store", "store dev-share-store"),
+    ("KV store", "store store-renamed-from dev-share-store"),
     ("Health checks and event handlers", "enable-local-script-checks enable-script-checks event-handler"),
     ("Multiple datacenters", "wan-bind wan-advertise wan-join wan-encrypt"),
     (

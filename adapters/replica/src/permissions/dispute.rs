@@ -2,19 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use crate::evidence::report::{Comparison, Report, Voters};
-
-/// A replica that has reported. It can be the one that decides.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Witness<'a> {
-    pub(super) replica: u64,
-    pub(super) report: &'a Report,
-}
+use super::Witness;
+use crate::evidence::report::{Comparison, Voters};
 
 /// What follows for one replica.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Decision {
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Dispute {
     /// No replica differs from it.
+    #[default]
     Undisputed,
     /// Some differ, but a majority of its voters does not, and has the same history.
     Supported,
@@ -26,14 +21,26 @@ pub(super) enum Decision {
     Outvoted(Comparison),
 }
 
+impl Dispute {
+    /// Whether the replica differs from others, and no majority is on its side.
+    pub(crate) const fn is_open(self) -> bool {
+        !matches!(self, Dispute::Undisputed | Dispute::Supported)
+    }
+}
+
+/// This replica and those that have reported. A renamed one may be a clone, and does not count yet.
+pub(crate) fn witnesses<'a>(me: Witness<'a>, others: &[Witness<'a>]) -> Vec<Witness<'a>> {
+    others.iter().copied().filter(|it| !it.report.is_renaming).chain([me]).collect()
+}
+
 /// `all` includes `me`.
-pub(super) fn decide(me: Witness<'_>, all: &[Witness<'_>]) -> Decision {
+pub(super) fn decide(me: Witness<'_>, all: &[Witness<'_>]) -> Dispute {
     if let Some(difference) = outvoted(me, all) {
-        return Decision::Outvoted(difference);
+        return Dispute::Outvoted(difference);
     }
     let differs = |other: &&Witness<'_>| me.report.compare(other.report).is_difference();
     if !all.iter().any(|other| differs(&other)) {
-        return Decision::Undisputed;
+        return Dispute::Undisputed;
     }
     let may_be_the_store = |rival: &Witness<'_>| {
         let (own, voters) = (&me.report.voters, &rival.report.voters);
@@ -46,11 +53,11 @@ pub(super) fn decide(me: Witness<'_>, all: &[Witness<'_>]) -> Decision {
     };
     let mut rivals = all.iter().filter(|it| me.report.history.contradicts(&it.report.history));
     if rivals.any(|rival| may_be_the_store(rival) && outvoted(*rival, all).is_none()) {
-        return Decision::Contested;
+        return Dispute::Contested;
     }
     match me.report.voters.has_majority(&ids(all.iter().filter(|it| !differs(it)))) {
-        true => Decision::Supported,
-        false => Decision::Unresolved,
+        true => Dispute::Supported,
+        false => Dispute::Unresolved,
     }
 }
 
@@ -59,7 +66,7 @@ fn ids<'a>(witnesses: impl Iterator<Item = &'a Witness<'a>>) -> BTreeSet<u64> {
 }
 
 /// The newest committed membership that any of them knows.
-pub(super) fn newest_voters<'a>(all: &[Witness<'a>]) -> Option<&'a Voters> {
+pub(crate) fn newest_voters<'a>(all: &[Witness<'a>]) -> Option<&'a Voters> {
     all.iter().map(|it| &it.report.voters).max_by_key(|voters| voters.since)
 }
 
@@ -112,11 +119,11 @@ fn original<'a>(mut witness: Witness<'a>, accused: Witness<'_>, side: &[Witness<
 
 #[cfg(test)]
 mod tests {
-    use super::Decision::*;
+    use super::Dispute::*;
     use super::*;
     use crate::evidence::history::tests::history;
     use crate::evidence::notes::Origin;
-    use crate::evidence::report::Checksum;
+    use crate::evidence::report::{Checksum, Report};
     use crate::types::{Membership, log_id};
 
     /// A replica whose voters have changed at this position, and whose last entry has this term.
@@ -153,7 +160,7 @@ mod tests {
         let mut later = data(8);
         later.checksums[0].version = 2;
         let five = |value| report(&[0, 1, 2, 3, 4], 2, 2, value);
-        let cases: Vec<(&str, Vec<Report>, Vec<Decision>)> = vec![
+        let cases: Vec<(&str, Vec<Report>, Vec<Dispute>)> = vec![
             ("all equal", vec![data(7); 3], vec![Undisputed; 3]),
             ("another version", vec![data(7), data(7), later], vec![Undisputed; 3]),
             ("one differs", vec![data(8), data(7), data(7)], vec![by_data, Supported, Supported]),
@@ -209,8 +216,10 @@ mod tests {
             ),
         ];
         for (what, reports, expected) in cases {
-            let all: Vec<Witness<'_>> =
-                (0..).zip(&reports).map(|(replica, report)| Witness { replica, report }).collect();
+            let all: Vec<Witness<'_>> = (0..)
+                .zip(&reports)
+                .map(|(replica, report)| Witness { node: "", replica, report, is_recent: true })
+                .collect();
             assert_eq!(all.iter().map(|me| decide(*me, &all)).collect::<Vec<_>>(), expected, "{what}");
         }
     }

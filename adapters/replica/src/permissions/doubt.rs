@@ -22,8 +22,6 @@ pub(crate) struct Doubt {
     pub(crate) lost: Lost,
     /// `None` until a leader or all other voters have responded.
     pub(crate) bound: Option<Bound>,
-    /// The log is intact, but may be a clone's.
-    pub(crate) is_from_rename: bool,
 }
 
 impl Doubt {
@@ -63,7 +61,7 @@ mod tests {
             (Lost::Vote, bound, Vote::new_committed(5, 1), true),
             (Lost::Vote, bound, Vote::new(6, 1), true),
         ] {
-            let doubt = Doubt { lost, bound, is_from_rename: false };
+            let doubt = Doubt { lost, bound };
             assert_eq!(doubt.allows_vote(&vote), is_allowed, "{doubt:?} {vote:?}");
             assert!(!doubt.allows(&vote, Some(log_id(4, 8))));
         }
