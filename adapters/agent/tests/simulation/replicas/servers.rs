@@ -335,3 +335,16 @@ fn the_status_endpoints_name_the_leader_and_the_servers() {
         assert_eq!(world.get(host, "/v1/status/leader").json(), "");
     }
 }
+
+#[test]
+fn all_servers_can_be_replaced_with_signals_as_under_consul() {
+    let (mut world, client) = cluster(&[3; 3], 3);
+    (0..3).for_each(|number| _ = world.launch(&format!("new{number}"), server(3)));
+    await_voters(&mut world, 5);
+    for old in 0..3 {
+        world.stop(old, AgentSignal::Terminate);
+        world.run(secs(15));
+        assert_eq!(world.value(client, "x"), "kept");
+    }
+    assert_eq!(world.status(world.leader().unwrap()).unwrap().voters.len(), 5);
+}

@@ -14,6 +14,9 @@ use crate::status::{MemberState, Peer, StoreName};
 
 /// A voter that has been silent or failing for this long is replaced. Until then, it may be restarting.
 const RESTART_GRACE: Duration = Duration::from_secs(60);
+/// In Consul mode, this is enough if gossip also considers the voter failed. Procedures that were written for Consul stop
+/// the next server that soon.
+const FAILED_SERVER_GRACE: Duration = Duration::from_secs(10);
 /// A learner that has been down or failing for this long makes way for the next spare.
 pub(super) const LEARNER_GRACE: Duration = Duration::from_secs(15);
 
@@ -94,9 +97,10 @@ impl Situation<'_> {
     pub(super) fn plan(&self) -> Step {
         let settings = self.settings;
         let (voters, mut learners): (Vec<_>, Vec<_>) = self.members.iter().partition(|it| it.state.is_voter);
-        let is_due = |it: &Observed| self.is_lost(it) || Some(it.state.replica) == self.leaving;
+        let is_down = |it: &Observed| self.is_lost(it) || self.is_failed_server(it);
+        let is_due = |it: &Observed| is_down(it) || Some(it.state.replica) == self.leaving;
         let mut due: Vec<&Observed> = voters.iter().copied().filter(|it| is_due(it)).collect();
-        due.sort_by_key(|it| !self.is_lost(it));
+        due.sort_by_key(|it| (!self.is_lost(it), !is_down(it)));
         let growth = self.wanted_size().saturating_sub(voters.len());
         // A signal does not tell a restart from a removal, so a spare catches up for every voter that is away.
         let needed = growth
@@ -182,12 +186,21 @@ impl Situation<'_> {
             || member.silence >= self.settings.current_within() && self.has_new_id(member)
     }
 
+    /// A learner may take its place. Unlike a lost voter, it keeps its say in the store's size.
+    fn is_failed_server(&self, voter: &Observed) -> bool {
+        let is_consul_mode = self.settings.bootstrap_expect.is_some();
+        is_consul_mode && voter.silence >= FAILED_SERVER_GRACE && !self.is_alive(voter) && !voter.is_kept
+    }
+
+    fn is_alive(&self, member: &Observed) -> bool {
+        self.peers.iter().any(|it| it.is_alive && it.node == member.state.node)
+    }
+
     /// Silence alone gets more time, because the learner may be installing a large snapshot.
     fn is_stuck(&self, learner: &Observed) -> bool {
-        let is_alive = self.peers.iter().any(|it| it.is_alive && it.node == learner.state.node);
         self.is_lost(learner)
             || learner.failure.as_ref().is_some_and(|it| it.duration >= LEARNER_GRACE)
-            || !is_alive && learner.silence >= LEARNER_GRACE
+            || !self.is_alive(learner) && learner.silence >= LEARNER_GRACE
     }
 
     fn find_spare(&self) -> Option<Step> {
