@@ -114,6 +114,13 @@ fn library_config(settings: &Settings) -> Config {
     }
 }
 
+fn quorum_silence(metrics: &RaftMetrics<Types>) -> Duration {
+    if metrics.membership_config.voter_ids().eq([metrics.id]) {
+        return Duration::ZERO;
+    }
+    metrics.last_quorum_acked.map_or(Duration::MAX, |at| at.elapsed())
+}
+
 /// Runs a replica from its files.
 pub(crate) async fn run(shared: &Arc<Shared>, loaded: Loaded) -> Ended {
     let audit = Audit::new(&loaded);
@@ -147,6 +154,8 @@ pub(crate) async fn run(shared: &Arc<Shared>, loaded: Loaded) -> Ended {
         Ok(raft) => raft,
         Err(fatal) => return Ended::Failed(io::Error::other(fatal)),
     };
+    let (metrics, lease) = (raft.metrics(), shared.settings.election_timeout_max());
+    network.has_quorum.get_or_init(|| Box::new(move || quorum_silence(&metrics.borrow_watched()) <= lease));
     // Until then, the metrics are empty.
     if let Err(fatal) =
         raft.metrics().wait_until(|it| it.last_log_index == log.last().map(|id| id.index)).await
@@ -228,12 +237,7 @@ impl Member {
 
     /// For a leader: the time since a quorum has last responded.
     pub(crate) fn quorum_silence(&self) -> Duration {
-        let receiver = self.raft.metrics();
-        let metrics = receiver.borrow_watched();
-        if metrics.membership_config.voter_ids().eq([metrics.id]) {
-            return Duration::ZERO;
-        }
-        metrics.last_quorum_acked.map_or(Duration::MAX, |at| at.elapsed())
+        quorum_silence(&self.raft.metrics().borrow_watched())
     }
 
     /// Whether a replica is a member, or may be one after a change that is still pending.

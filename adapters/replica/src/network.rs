@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use bytes::Bytes;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
@@ -29,6 +29,8 @@ use crate::snapshot::Identity;
 use crate::status::Peer;
 use crate::types::{Types, Vote};
 
+type Condition = Box<dyn Fn() -> bool + Send + Sync>;
+
 /// The sending side of one replica.
 #[derive(Clone)]
 pub(crate) struct Network {
@@ -41,6 +43,8 @@ pub(crate) struct Network {
     pub(crate) notes: Arc<Mutex<Notes>>,
     /// The replicas that read only version 1 of the messages, each with its node.
     old_replicas: Arc<Mutex<BTreeSet<(u64, String)>>>,
+    /// Tells whether a quorum has acknowledged this replica within a leader's lease. It is set once the library runs.
+    pub(crate) has_quorum: Arc<OnceLock<Condition>>,
     /// `None` if the replica is not running.
     storage: Option<(Machine, LogStore)>,
 }
@@ -61,8 +65,8 @@ impl Network {
         identity: Identity,
         storage: Option<(Machine, LogStore)>,
     ) -> Network {
-        let (permissions, links, notes, old_replicas) = Default::default();
-        Network { host, identity, permissions, links, notes, old_replicas, storage }
+        let (permissions, links, notes, old_replicas, has_quorum) = Default::default();
+        Network { host, identity, permissions, links, notes, old_replicas, has_quorum, storage }
     }
 
     /// A client for the replica that is on this node, unless it has been renamed.
@@ -197,9 +201,12 @@ impl RaftNetworkV2<Types> for Client {
 
     async fn append_entries(
         &mut self,
-        request: AppendEntriesRequest<Types>,
+        mut request: AppendEntriesRequest<Types>,
         _: RPCOption,
     ) -> Result<AppendResult<Types>, RPCError<Types>> {
+        // A follower that has applied the commit position considers itself up to date. The library keeps sending heartbeats
+        // without a quorum, when another leader may have committed more.
+        request.leader_commit.take_if(|_| !self.network.has_quorum.get().is_some_and(|holds| holds()));
         let (previous, last) = (request.prev_log_id, request.entries.last().map(|entry| entry.log_id));
         match (self.replicate(Request::Append(request)).await, previous) {
             (Ok(Response::Append(Appended::Success)), _) => Ok(Ok(last.or(previous))),

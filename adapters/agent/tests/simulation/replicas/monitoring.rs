@@ -172,3 +172,34 @@ fn stale_watches_do_not_poll_during_an_outage() {
         watches.into_iter().for_each(|watch| assert_eq!(world.wait(secs(1), watch).unwrap().status, 200));
     }
 }
+
+#[test]
+fn a_follower_of_a_leader_without_a_quorum_is_behind() {
+    let mut world = replicas(1, 5, 5, None);
+    single_store(&world, 0);
+    world.start_all();
+    world.converge(secs(10)).unwrap();
+    world.set(0, "x", "old");
+    world.isolate(&[0, 1]);
+    world.run(secs(10));
+    world.set(2, "x", "new");
+    // The leader sends heartbeats in phases of two seconds.
+    for _ in 0..10 {
+        assert_eq!(probe(&mut world, 1, "replica"), "503 behind");
+        world.run(millis(500));
+    }
+    assert_eq!(world.get(1, "/v1/kv/x?stale&max_stale=5s").status, 500);
+    assert_eq!(world.get(1, "/v1/kv/x?stale&raw").text(), "old");
+    assert_eq!(status(&mut world, 1)["replication"]["replicas"][0]["role"], "candidate");
+}
+
+#[test]
+fn a_failed_learner_is_listed_as_a_peer() {
+    let (mut world, client) = with_client(1);
+    let spare = add_spare(&mut world, "spare");
+    world.crash(2);
+    world.eventually("it has caught up", |world| world.status(spare).unwrap().has_caught_up);
+    world.crash(spare);
+    let last = world.get(client, CONFIGURATION).json()["Servers"][3].take();
+    assert!(last["Node"] == "spare" && last["Voter"] == false, "{last}");
+}

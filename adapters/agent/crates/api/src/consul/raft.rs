@@ -125,7 +125,9 @@ fn servers(api: &ConsulApi, report: &ReplicaReport, describe: impl Fn(&ReplicaRo
         let is_leader = report.leader.as_ref() == Some(&row.node);
         Server { voter: row.is_voter, ..Server::voter(api, &row.node, is_leader, describe(row)) }
     };
-    report.replicas.iter().filter(|it| it.is_voter || it.role == Some(Role::Learner)).map(server).collect()
+    // A learner that is down has no role, but the leader still tracks it.
+    let is_member = |it: &&ReplicaRow| it.is_voter || it.role == Some(Role::Learner) || it.contact.is_some();
+    report.replicas.iter().filter(is_member).map(server).collect()
 }
 
 /// Each is empty if it is unknown.

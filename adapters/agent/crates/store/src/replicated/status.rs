@@ -1,5 +1,6 @@
 //! Asks all replicas about their state. It works without a leader, which is when it is needed most.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use http::Method;
@@ -123,7 +124,7 @@ impl ReplicaReport {
                     && quorum.members.iter().any(|it| it.replica == status.advert.replica && it.is_current)
             });
             let (term, position) = status.and_then(|it| it.last_entry).unzip();
-            let (role, is_voter) = (status.map(|it| it.role), voters.contains(node));
+            let (role, is_voter) = (status.map(role_of), voters.contains(node));
             let member = quorum.members.iter().find(|it| it.node == *node);
             let contact = member.and_then(|member| {
                 leader?.1.contacts.iter().find(|it| it.replica == member.replica).copied()
@@ -146,7 +147,9 @@ impl ReplicaReport {
         };
         let mut rows: Vec<ReplicaRow> =
             responses.iter().map(|(node, status)| row(node, status.as_ref())).collect();
-        let unannounced = voters.iter().filter(|voter| responses.iter().all(|(node, _)| node != *voter));
+        let members = BTreeSet::from_iter(voters.iter().chain(quorum.members.iter().map(|it| &it.node)));
+        let unannounced =
+            members.into_iter().filter(|member| responses.iter().all(|(node, _)| node != *member));
         rows.extend(unannounced.map(|node| row(node, None)));
         // A replica that was replaced while it was down still announces the store.
         rows.retain(|it| {
@@ -214,6 +217,15 @@ impl ReplicaReport {
         self.leader.is_some()
             && self.voters >= usize::from(self.wanted_voters)
             && self.failing_voters().next().is_none()
+    }
+}
+
+/// In Raft, a leader that has lost its quorum keeps its role until it hears of a successor.
+fn role_of(Status { role, advert, .. }: &Status) -> Role {
+    if *role == Role::Leader && advert.leads.is_none() && advert.quorum.is_none() {
+        Role::Candidate
+    } else {
+        *role
     }
 }
 
