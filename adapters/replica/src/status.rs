@@ -60,6 +60,9 @@ pub struct Advert {
     /// It asks for as many voters as there are servers, so `voters` matters only to earlier versions.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_elastic: bool,
+    /// The voters that have stopped responding to it. Versions up to 0.5.0 do not report them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unreachable: Vec<u64>,
 }
 
 impl Advert {
@@ -102,6 +105,9 @@ pub struct Quorum {
     /// The size that the store should have, if the leader is [elastic](Advert::is_elastic).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wanted_voters: Option<u8>,
+    /// Pairs of voters that are up to date, although the first cannot reach the second.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub broken_links: Vec<(u64, u64)>,
 }
 
 /// A voter or a learner.

@@ -74,6 +74,8 @@ pub(super) async fn run(member: &Member) -> Infallible {
     let (heartbeat, audit) = (member.shared.settings.heartbeat, &member.audit);
     let (mut requests, mut in_flight) = (FuturesUnordered::new(), BTreeSet::new());
     let mut last_asked = BTreeMap::<String, Instant>::new();
+    // By replica: when the first request since its last response was sent.
+    let mut unanswered = BTreeMap::<u64, Instant>::new();
     let mut ticks = interval(heartbeat * 2);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -81,6 +83,7 @@ pub(super) async fn run(member: &Member) -> Infallible {
             biased;
             Some((node, replica, asked, report)) = requests.next() => {
                 in_flight.remove::<String>(&node);
+                unanswered.retain(|id, _| *id != replica || Option::is_none(&report));
                 let survey = &mut lock(&audit.survey).0;
                 match report {
                     _ if survey.get(&node).is_some_and(|it| it.asked > asked) => {}
@@ -93,6 +96,14 @@ pub(super) async fn run(member: &Member) -> Infallible {
         let cluster = member.shared.host.cluster();
         let (replicas, membership) = (replicas_among(member, &cluster.peers), member.membership());
         review(member, &cluster);
+
+        unanswered.retain(|id, _| {
+            let can_respond = replicas.iter().any(|it| it.advert.replica == *id && it.advert.can_compare());
+            can_respond && membership.voter_ids().any(|voter| voter == *id)
+        });
+        let overdue =
+            unanswered.iter().filter(|(_, at)| at.elapsed() >= member.shared.settings.current_within());
+        member.shared.advertise(|advert| advert.unreachable = overdue.map(|(id, _)| *id).collect());
 
         last_asked.retain(|_, at| at.elapsed() < heartbeat * CALM_INTERVAL);
         // Gossip can consider a member failed that still responds.
@@ -108,6 +119,13 @@ pub(super) async fn run(member: &Member) -> Infallible {
             if is_due && in_flight.len() < MEMBERS_MAX && in_flight.insert(node.clone()) {
                 let (replica, asked) = (advert.replica, Instant::now());
                 last_asked.insert(node.clone(), asked);
+                // Gossip can still list the replica under a former name.
+                if membership
+                    .get_node(&replica)
+                    .is_some_and(|listed| member.network.node_of(replica, listed) == node)
+                {
+                    unanswered.entry(replica).or_insert(asked);
+                }
                 requests.push(async move {
                     let report = member.network.client_at(replica, &node, Lane::Control).report().await;
                     (node, replica, asked, report)

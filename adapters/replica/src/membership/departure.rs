@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::INVITATION_PAUSE;
 use super::plan::Step;
+use super::tolerance::spare_votes;
 use crate::host::{Lane, Settings, lock};
 use crate::member::Member;
 use crate::message::{LeaveStep, Request, Response};
@@ -98,7 +99,17 @@ pub(crate) fn decide(member: &Member, replica: u64) -> io::Result<LeaveStep> {
         Some(Step::NoSpare(_)) if is_settled => {
             let voters = roster.members.iter().filter(|it| it.state.is_voter);
             let others = voters.clone().filter(|it| it.state.replica != replica && it.is_working(settings));
-            if others.count() > voters.count() / 2 { LeaveStep::Unreplaced } else { LeaveStep::NoQuorum }
+            let others = others.map(|it| it.state.replica).collect();
+            match [&[][..], &roster.broken_links]
+                .map(|links| spare_votes(voters.clone().count(), &others, links))
+            {
+                [None, _] => LeaveStep::NoQuorum,
+                [_, None] => LeaveStep::Failed(
+                    "the other voters cannot all reach each other. Run `tidings store status` for details"
+                        .to_owned(),
+                ),
+                _ => LeaveStep::Unreplaced,
+            }
         }
         _ => LeaveStep::Wait("the leader to find a spare".to_owned()),
     };

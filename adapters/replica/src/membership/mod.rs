@@ -3,6 +3,7 @@
 pub(crate) mod departure;
 mod plan;
 pub(crate) mod superfluous;
+mod tolerance;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::convert::Infallible;
@@ -33,6 +34,7 @@ pub const KEEP_FAILED_VOTERS: &[u8] = b"\0tidings/keep-failed-voters";
 #[derive(Default)]
 pub(crate) struct Roster {
     members: Vec<Observed>,
+    broken_links: Vec<(u64, u64)>,
     departure: Option<Departure>,
     /// The voter that an operator wants to lead.
     successor: Option<String>,
@@ -134,11 +136,11 @@ pub(crate) async fn await_successor(member: &Member) -> MemberState {
 }
 
 /// How many more of the current voters can fail. During a joint change, both sets of voters need a majority.
-fn failure_tolerance(membership: &Membership, members: &[Observed]) -> u8 {
+fn failure_tolerance(membership: &Membership, members: &[MemberState], broken_links: &[(u64, u64)]) -> u8 {
     let surplus = |voters: &BTreeSet<u64>| {
-        let current =
-            members.iter().filter(|it| it.state.is_current && voters.contains(&it.state.replica)).count();
-        current.saturating_sub(voters.len() / 2 + 1) as u8
+        let current = members.iter().filter(|it| it.is_current && voters.contains(&it.replica));
+        tolerance::spare_votes(voters.len(), &current.map(|it| it.replica).collect(), broken_links)
+            .unwrap_or(0)
     };
     membership.get_joint_config().iter().map(surplus).min().unwrap_or(0)
 }
@@ -204,14 +206,16 @@ async fn observe(member: &Member) -> Infallible {
         };
         let mut members: Vec<Observed> = membership.nodes().map(observe).collect();
         members.sort_by(|a, b| a.state.node.cmp(&b.state.node));
-        let failure_tolerance = failure_tolerance(membership, &members);
+        let (states, cluster) =
+            (Vec::from_iter(members.iter().map(|it| it.state.clone())), member.shared.host.cluster());
+        let broken_links = tolerance::broken_links(&states, &cluster.peers);
+        let failure_tolerance = failure_tolerance(membership, &states, &broken_links);
+        lock(&member.roster).broken_links.clone_from(&broken_links);
         let wanted_voters = settings.is_elastic.then(|| {
-            let size =
-                situation(member, &members, &member.shared.host.cluster(), &BTreeMap::new()).wanted_size();
+            let size = situation(member, &members, &cluster, &BTreeMap::new()).wanted_size();
             u8::try_from(size).unwrap_or(u8::MAX)
         });
-        let states = members.iter().map(|it| it.state.clone()).collect();
-        let quorum = Quorum { members: states, failure_tolerance, wanted_voters };
+        let quorum = Quorum { members: states, failure_tolerance, wanted_voters, broken_links };
         member.shared.advertise(|advert| advert.quorum = Some(quorum));
         lock(&member.roster).members = members;
         sleep(settings.heartbeat).await;

@@ -38,6 +38,9 @@ pub struct ReplicaReport {
     pub replicas: Vec<ReplicaRow>,
     /// What the store is waiting for.
     pub waiting: Vec<String>,
+    /// The voters that are up to date, but have a broken link to another.
+    #[serde(skip)]
+    pub disconnected: BTreeSet<String>,
     /// The leader's own response.
     #[serde(skip)]
     pub leader_status: Status,
@@ -175,6 +178,11 @@ impl ReplicaReport {
                 format!("the store_key on {node} differs from that on {reference}: give all replicas the same key, and restart them")
             }));
         }
+        let node_of = |replica: &u64| Some(&quorum.members.iter().find(|it| it.replica == *replica)?.node);
+        let broken_links = quorum.broken_links.iter().filter_map(|(from, to)| node_of(from).zip(node_of(to)));
+        waiting.extend(broken_links.clone().map(|(from, to)| {
+            format!("{from} cannot reach {to}: allow TCP between their gossip ports, in both directions")
+        }));
         if leader.is_none() && !voters.is_empty() {
             let has_served = replicas().any(|(_, it)| it.last_entry.is_some() && !it.is_new);
             waiting.extend(advice_without_leader(&rows, voters.len(), has_served));
@@ -193,6 +201,7 @@ impl ReplicaReport {
             failure_tolerance: quorum.failure_tolerance.min(surplus),
             replicas: rows,
             waiting,
+            disconnected: broken_links.flat_map(|(from, to)| [from.clone(), to.clone()]).collect(),
             leader_status: leader.map(|(_, it)| it.clone()).unwrap_or_default(),
         }
     }
@@ -212,10 +221,11 @@ impl ReplicaReport {
         self.failure_tolerance > 0 && self.differing().all(|it| !it.is_voter)
     }
 
-    /// Whether all N voters are up to date, and none is known to differ.
+    /// Whether all N voters are up to date and reach each other, and none is known to differ.
     pub fn is_healthy(&self) -> bool {
         self.leader.is_some()
             && self.voters >= usize::from(self.wanted_voters)
+            && self.disconnected.is_empty()
             && self.failing_voters().next().is_none()
     }
 }
@@ -281,7 +291,7 @@ mod tests {
             is_current: true,
         };
         let members = (0..).zip(NODES).map(member).collect();
-        let quorum = Some(Quorum { members, failure_tolerance: 1, wanted_voters: None });
+        let quorum = Some(Quorum { members, failure_tolerance: 1, ..Quorum::default() });
         let status = follower(0);
         Status {
             advert: Advert { leads: Some(4), quorum, ..status.advert.clone() },

@@ -120,18 +120,21 @@ fn of_replicas(report: &ReplicaReport, is_created: bool) -> Option<Finding> {
     }
     let mut members: Vec<String> = report.failing_voters().map(|it| it.node.clone()).collect();
     let current = report.voters - members.len();
+    let wanted = report.voters.max(report.wanted_voters.into());
+    let defect = match current {
+        _ if current == wanted => "its voters cannot all reach each other".to_owned(),
+        1 => format!("only 1 of its {wanted} voters is up to date"),
+        _ => format!("only {current} of its {wanted} voters are up to date"),
+    };
     if members.is_empty() {
-        members.push(leader.clone());
+        members.extend(
+            report.disconnected.iter().chain(report.disconnected.is_empty().then_some(leader)).cloned(),
+        );
     }
-    let seen = format!(
-        "The store is available, but only {current} of its {} voters {} up to date. {}",
-        report.voters.max(report.wanted_voters.into()),
-        if current == 1 { "is" } else { "are" },
-        match report.failure_tolerance {
-            0 => "Another failure would make it unavailable.".to_owned(),
-            more => format!("It can lose {more} more."),
-        }
-    );
+    let seen = match report.failure_tolerance {
+        0 => format!("The store is available, but {defect}. Another failure would make it unavailable."),
+        more => format!("The store is available, but {defect}. It can lose {more} more."),
+    };
     let advice =
         advice(if report.replicas.iter().any(|it| matches!(it.role, Some(Role::Spare | Role::Learner))) {
             "Start the missing agents again. A spare replaces a voter that stays down for 60 s."
