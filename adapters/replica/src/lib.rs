@@ -54,6 +54,7 @@
 //! | `host`, `status` | what a replica needs from its agent, and what it reports |
 //! | `replica` | the handle, and the life cycle from spare to member and back |
 //! | `spare` | the conditions for bootstrapping a store |
+//! | `lineage` | how two stores are related |
 //! | `member` | a replica that holds data |
 //! | `leader` | serving requests, and what they cost |
 //! | `membership`, `links` | growth, replacement and `leave`, and the measurements behind them |
@@ -78,6 +79,7 @@ mod fuzz;
 mod host;
 mod journal;
 mod leader;
+mod lineage;
 mod links;
 mod log_store;
 mod machine;
@@ -105,6 +107,7 @@ pub use self::{
     fuzz::{fuzz_files, fuzz_message},
     host::{BoxFuture, File, Host, Keep, Lane, Level, Settings},
     leader::work::{holds_many_locks, written_bytes},
+    lineage::Lineage,
     machine::contents::Contents,
     membership::KEEP_FAILED_VOTERS,
     membership::departure::{Departed, LeaveError},

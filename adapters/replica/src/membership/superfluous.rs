@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
+use crate::lineage::Lineage;
 use crate::member::Member;
 use crate::status::Peer;
 
@@ -18,7 +19,9 @@ pub(crate) async fn wait(member: &Member) -> String {
     // Several voters, so that two stores never yield to each other.
     let leads_real_store = |peer: &Peer| {
         let voters = peer.advert.quorum.iter().flat_map(|it| &it.members).filter(|it| it.is_voter);
-        peer.is_alive && peer.advert.store.as_ref().is_some_and(|it| it.id != store.id) && voters.count() > 1
+        peer.is_alive
+            && peer.advert.store.as_ref().is_some_and(|it| it.lineage(store) != Lineage::Same)
+            && voters.count() > 1
     };
     while member.shared.settings.is_elastic && store.predecessors.is_empty() {
         sleep(INTERVAL).await;

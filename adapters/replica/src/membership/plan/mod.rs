@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::host::Settings;
+use crate::lineage::Lineage;
 use crate::links::Failure;
 use crate::space::Size;
 use crate::status::{MemberState, Peer, StoreName};
@@ -228,25 +229,26 @@ impl Situation<'_> {
         })
     }
 
-    /// A host that was rolled back to before the conversion converts itself again, and must not take the real store's spares.
-    fn is_rival(&self, peer: &Peer) -> bool {
-        let is_sibling = |other: &StoreName| {
-            other.id != self.store.id
-                && other.predecessors.iter().any(|id| self.store.predecessors.contains(id))
-        };
-        self.voters().count() == 1 && peer.is_alive && peer.advert.store.as_ref().is_some_and(is_sibling)
+    /// Why a store with one voter may be an accident, and must not take the real store's spares.
+    fn rival(&self) -> Option<String> {
+        // A host that was rolled back to before the conversion converts itself again.
+        let is_related =
+            |other: &StoreName| !matches!(other.lineage(self.store), Lineage::Same | Lineage::Unrelated);
+        match self.peers.iter().find(|it| it.is_alive && it.advert.store.as_ref().is_some_and(is_related)) {
+            _ if self.voters().count() > 1 => None,
+            Some(peer) => Some(format!("{} has another store that comes from the same data", peer.node)),
+            // A server with `bootstrap` creates a new store if it has lost its disk and finds nobody.
+            None => (self.has_other_store && self.settings.is_elastic)
+                .then(|| "the cluster has another store".to_owned()),
+        }
     }
 
     fn obstacle(&self, spare: &Peer) -> Option<String> {
         if spare.advert.key_fingerprint != self.settings.key_fingerprint {
             return Some("it has a different store_key".to_owned());
         }
-        if let Some(peer) = self.peers.iter().find(|it| self.is_rival(it)) {
-            return Some(format!("{} has another store that was converted from the same data", peer.node));
-        }
-        // A server with `bootstrap` creates a store of its own if it has lost its disk and finds nobody.
-        if self.has_other_store && self.settings.is_elastic && self.voters().count() == 1 {
-            return Some("the cluster has another store".to_owned());
+        if let Some(reason) = self.rival() {
+            return Some(reason);
         }
         let needed = 2 * self.store_size + self.settings.free_min();
         if let Some(capacity) = spare.advert.capacity.filter(|it| *it < needed) {

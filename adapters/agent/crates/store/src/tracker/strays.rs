@@ -1,6 +1,8 @@
 //! Finds the stores that agents ignore because the cluster uses another one
 //! (`adapters/agent/docs/store.md#store-identity`).
 
+use tidings_replica::Lineage;
+
 use super::memory::{Cluster, Memory};
 use crate::announce::Announcement;
 
@@ -54,12 +56,16 @@ impl Memory {
         };
         let kind = |store: &Announcement| {
             let is_single = store.replicas.is_empty();
-            if !store.predecessors.iter().chain([&store.id]).any(|id| main.continues(id)) {
-                return (is_single && !is_established(store)).then_some(StrayKind::Unrelated);
-            }
             // After a recovery, the old replicas may still have a quorum, so neither store is ignored.
-            let is_side_of_recovery = store.continues(&main.id) || !is_single && main.continues(&store.id);
-            let is_old_copy = !main.replicas.is_empty() && store.hosts().len() == 1 && !is_side_of_recovery;
+            match Lineage::of((&store.id, &store.predecessors), (&main.id, &main.predecessors)) {
+                Lineage::Unrelated => {
+                    return (is_single && !is_established(store)).then_some(StrayKind::Unrelated);
+                }
+                Lineage::Same | Lineage::Successor => return None,
+                Lineage::Predecessor if !is_single => return None,
+                Lineage::Predecessor | Lineage::Sibling => {}
+            }
+            let is_old_copy = !main.replicas.is_empty() && store.hosts().len() == 1;
             (is_old_copy && is_used_itself(main) && !is_used_itself(store)).then_some(StrayKind::OldCopy)
         };
         let running = cluster.stores.iter().filter(|it| it.stopped.is_none() && it.host != cluster.me);
