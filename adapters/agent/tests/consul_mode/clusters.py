@@ -3,7 +3,7 @@
     clusters.py CONSUL TIDINGS [--seeds 0..40] [--jobs 4]
 
 A seed draws one to five servers with any mix of `bootstrap`, `bootstrap_expect` and neither, plus clients. It then adds,
-renames, stops, restarts, empties and removes servers. After each step:
+renames, stops, restarts, empties, removes and replaces servers. After each step:
 
 - Tidings serves all keys through every agent if Consul serves any, and tolerates as many failures. `Exemption` lists the
   cases in which it does not, because that would risk data.
@@ -38,6 +38,8 @@ SERVERS_MAX = 7
 TIDINGS_SECONDS = 120
 # Time for Consul's autopilot to add and remove voters, and for Tidings to create a store that it should not.
 SETTLE_SECONDS = 25
+# The pause after each old server is stopped.
+REPLACE_SECONDS = 15
 FAST_TIMINGS = {
     "performance": {"raft_multiplier": 1, "leave_drain_time": "100ms"},
     "autopilot": {"server_stabilization_time": "1s"},
@@ -263,7 +265,21 @@ class Cluster:
             steps += [lambda: self.remove(self.random.choice(removable))] * 2
         if self.tolerance() > 0:
             steps += [lambda: self.empty(self.random.choice(servers))]
+        if len(servers) == 3 and not stopped and self.tolerance() > 0:
+            steps += [self.replace_all] * 3
         self.random.choice(steps)()
+
+    def replace_all(self) -> None:
+        """Starts a new server for each old one, and stops the old ones without waiting for a health check."""
+        old = self.servers()
+        for _ in old:
+            self.start(self.new_node({"server": True, **self.usual}))
+        self.compare()
+        for node in old:
+            self.stop(node, signal.SIGTERM)
+            time.sleep(REPLACE_SECONDS)
+        # No exemption applies to this procedure.
+        eventually(TIDINGS_SECONDS, self.check_serving)
 
     def empty(self, node: Node) -> None:
         self.stop(node, signal.SIGKILL)

@@ -5,6 +5,7 @@ use std::ffi::OsString;
 use std::fs;
 use std::time::Duration;
 
+use tidings_replica::Status;
 use tidings_sim::SeededRng;
 
 use super::{World, millis};
@@ -20,9 +21,8 @@ pub(crate) struct Moment {
     pub(crate) images: BTreeMap<usize, Image>,
     /// The replica IDs of the voters, if the store was healthy.
     pub(crate) voters: Option<Vec<u64>>,
-    /// The hosts of those voters, except for any that was still waiting to vote.
-    pub(crate) voter_hosts: Vec<usize>,
-    pub(crate) names: Vec<String>,
+    /// The hosts of those voters, by replica ID.
+    pub(crate) voter_hosts: BTreeMap<u64, usize>,
 }
 
 /// Copies all disks at random moments.
@@ -77,10 +77,15 @@ impl World {
         let time = self.shared.now();
         let Some(mut recorder) = self.recorder.take_if(|recorder| recorder.next <= time) else { return };
         let images = self.all().into_iter().map(|host| (host, self.image(host))).collect();
-        let names = self.hosts.iter().map(|host| host.name.clone()).collect();
-        let mut voter_hosts = self.healthy_voters().unwrap_or_default();
-        voter_hosts.retain(|host| self.status(*host).is_some_and(|it| it.waiting.is_none()));
-        recorder.moments.push(Moment { time, images, voters: self.voter_ids(), voter_hosts, names });
+        let voters = self.healthy_voters().unwrap_or_default().into_iter();
+        // A voter with a damaged record is not intact, and may need all others.
+        let is_intact =
+            |it: &Status| !it.waiting.as_ref().is_some_and(|it| it.contains("damaged last record"));
+        let voter_hosts: BTreeMap<u64, usize> = voters
+            .filter_map(|host| Some((self.status(host).filter(is_intact)?.advert.replica, host)))
+            .collect();
+        let voters = self.voter_ids().filter(|ids| ids.len() == voter_hosts.len());
+        recorder.moments.push(Moment { time, images, voters, voter_hosts });
         recorder.next = time + recorder.rng.between(Duration::ZERO, millis(400) + time / 3);
         self.recorder = Some(recorder);
     }

@@ -2,6 +2,7 @@
 
 mod clients;
 mod faults;
+mod lasting;
 mod operations;
 pub(super) mod progress;
 mod rollbacks;
@@ -115,6 +116,8 @@ impl Run {
         // It comes last, because it can lose writes that the clients have seen.
         if self.rng.chance(0.4) {
             rollbacks::roll_back_majority(self)?;
+        } else {
+            lasting::lose_minority(self)?;
         }
         Ok(summary)
     }

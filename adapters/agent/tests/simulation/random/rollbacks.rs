@@ -5,9 +5,9 @@ use std::time::Duration;
 use tidings_agent_runtime::util::mutex::lock;
 
 use super::faults::repair;
+use super::lasting::follow_remedy;
 use super::progress::{RECOVERY_MAX, await_service};
 use super::{HEALTHY_WITHIN, Run};
-use crate::harness::images::Moment;
 use crate::harness::{World, millis, secs};
 
 fn store_id(world: &World, host: usize) -> Option<String> {
@@ -81,11 +81,8 @@ fn await_return(world: &mut World, host: usize) -> Result<(), String> {
 pub(super) fn roll_back_majority(Run { world, rng, .. }: &mut Run) -> Result<(), String> {
     world.run_until(HEALTHY_WITHIN, "all voters are current", |world| world.healthy_voters().is_some())?;
     let (mut voters, ids) = (world.healthy_voters().unwrap(), world.voter_ids());
-    // A voter that returns with an earlier name would wait for the others to accept its present one.
-    let has_same_voters = |it: &&Moment| {
-        it.voters == ids && voters.iter().all(|host| it.names.get(*host) == Some(&world.hosts[*host].name))
-    };
-    let moments: Vec<_> = world.moments().iter().filter(has_same_voters).cloned().collect();
+    // Disks from before a change of the voters would not be a majority of one membership.
+    let moments: Vec<_> = world.moments().iter().filter(|it| it.voters == ids).cloned().collect();
     if moments.is_empty() {
         return Ok(());
     }
@@ -100,17 +97,17 @@ pub(super) fn roll_back_majority(Run { world, rng, .. }: &mut Run) -> Result<(),
     }
     for host in restored {
         let moment = &moments[rng.index(moments.len())];
-        // A clone that had not taken over, or a renamed voter that had not caught up, would wait for the others.
-        if !moment.voter_hosts.contains(host) {
-            return Ok(());
-        }
+        // The replica may have been on another host, or under another name.
+        let replica = world.status(*host).ok_or("a voter is not running")?.advert.replica;
+        let source = moment.voter_hosts[&replica];
         world
             .note(&format!("rolling {} back to {:?}, with a majority", world.hosts[*host].name, moment.time));
-        world.restore(*host, &moment.images[host]);
+        world.restore(*host, &moment.images[&source]);
     }
     restored.iter().for_each(|host| world.start(*host));
     world.run_until(secs(60), "the restored voters take a write", |world| {
         world.run(millis(200));
+        restored.iter().for_each(|host| follow_remedy(world, *host));
         let leader =
             restored.iter().find(|host| world.status(**host).is_some_and(|it| it.advert.leads.is_some()));
         leader.is_some_and(|leader| world.write(*leader, "after-rollback", "kept").is_ok())
