@@ -59,9 +59,13 @@ impl LocalRecords {
 
     /// A program may give every run the same generation, and the runs then begin with identical node records. Writing that
     /// record once more lets the next run tell it from its own.
-    pub(crate) fn on_compared(&mut self, cx: &Context, table: &mut Table) {
+    pub(crate) fn on_compared(&mut self, cx: &mut Context, table: &mut Table) {
         let is_first = !core::mem::replace(&mut self.run.has_compared, true);
-        if is_first && self.run.raises == 0 && !cx.config.registry.has_assigned_generation() {
+        if is_first && self.generation > self.run.generation && self.run.raises < RAISES_MAX {
+            // It has met records of an earlier run, but not that run's node record. A node record in their generation would
+            // replace that one, and hide the restart.
+            self.supersede_run(cx, table, self.generation);
+        } else if is_first && self.run.raises == 0 && !cx.config.registry.has_assigned_generation() {
             self.restamp(cx, table, &self.key(Kind::Node, ""));
         }
     }

@@ -36,6 +36,12 @@ fn every_call_of_a_member_replays_and_keeps_its_promise() {
     assert_replays(0..8, members::run, &public_methods("tokio/src", &types));
 }
 
+/// In this run, a member syncs with a peer that has records of its earlier run, but not the node record.
+#[test]
+fn a_restart_is_reported_after_a_sync_with_an_incomplete_peer() {
+    members::run(335, &trace::Trace::default());
+}
+
 #[test]
 fn every_call_of_the_client_replays_and_keeps_its_promise() {
     let types = [
