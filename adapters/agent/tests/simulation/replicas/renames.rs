@@ -133,6 +133,7 @@ fn assert_waits(world: &mut World, client: usize, remedy: &str) {
     world.run(secs(10));
     let waiting = status(world, client)["replication"]["waiting"].to_string();
     assert!(world.leader().is_none() && waiting.contains(remedy), "{waiting}");
+    assert!(!waiting.contains("bring back"), "{waiting}");
 }
 
 #[test]

@@ -185,7 +185,14 @@ impl ReplicaReport {
         }));
         if leader.is_none() && !voters.is_empty() {
             let has_served = replicas().any(|(_, it)| it.last_entry.is_some() && !it.is_new);
-            waiting.extend(advice_without_leader(&rows, voters.len(), has_served));
+            // Such a voter is not missing, although no log has its name. Its own status has the remedy.
+            let is_renamed = |(node, status): &(&String, &Status)| {
+                matches!(status.role, Role::Follower | Role::Candidate)
+                    && !status.voters.contains(node)
+                    && responding_voters.iter().all(|(_, it)| it.advert.replica != status.advert.replica)
+            };
+            let renamed = replicas().filter(is_renamed).count();
+            waiting.extend(advice_without_leader(&rows, voters.len(), renamed, has_served));
         }
         let current =
             rows.iter().filter(|it| it.is_voter && it.is_current && it.role != Some(Role::Learner)).count();
@@ -239,7 +246,12 @@ fn role_of(Status { role, advert, .. }: &Status) -> Role {
     }
 }
 
-fn advice_without_leader(rows: &[ReplicaRow], voters: usize, has_served: bool) -> Option<String> {
+fn advice_without_leader(
+    rows: &[ReplicaRow],
+    voters: usize,
+    renamed: usize,
+    has_served: bool,
+) -> Option<String> {
     let names = |is_named: fn(&ReplicaRow) -> bool| {
         rows.iter().filter(|it| is_named(it)).map(|it| &*it.node).collect::<Vec<_>>()
     };
@@ -252,7 +264,7 @@ fn advice_without_leader(rows: &[ReplicaRow], voters: usize, has_served: bool) -
              store.log and replica.log in their data directories, and force-leave those agents with -prune"
         ));
     }
-    (voters.saturating_sub(missing.len()) <= voters / 2).then(|| {
+    (voters.saturating_sub(missing.len()) + renamed <= voters / 2).then(|| {
         format!(
             "a majority of the voters is needed: bring back {}. If their data is lost for good, run `tidings store \
              recover` on the replica with the highest term and position",
