@@ -61,7 +61,8 @@ impl LocalRecords {
     /// record once more lets the next run tell it from its own.
     pub(crate) fn on_compared(&mut self, cx: &mut Context, table: &mut Table) {
         let is_first = !core::mem::replace(&mut self.run.has_compared, true);
-        if is_first && self.generation > self.run.generation && self.run.raises < RAISES_MAX {
+        let has_met_earlier_run = self.generation > self.run.generation && !bug!(cx, HidesRestarts);
+        if is_first && has_met_earlier_run && self.run.raises < RAISES_MAX {
             // It has met records of an earlier run, but not that run's node record. A node record in their generation would
             // replace that one, and hide the restart.
             self.supersede_run(cx, table, self.generation);
