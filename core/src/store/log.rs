@@ -276,7 +276,12 @@ fn decode(entry: log::Entry<'_>, changes: &mut Vec<Change>) -> Result<Option<u64
         let index = reader.u64()?;
         return if index < u64::MAX / 2 { Ok(Some(index)) } else { Err(Malformed::Range) };
     }
-    if ![PUT, DELETE, BEGIN, END, DELAY, INDEXES].contains(&key) {
+    if key == DELETE {
+        let (key, index) = delete(reader)?;
+        changes.push(Change::Delete { key: Bytes::copy_from_slice(key), index });
+        return Ok(None);
+    }
+    if ![PUT, BEGIN, END, DELAY, INDEXES].contains(&key) {
         // Skip unknown kinds, which are optional entries from a later version.
         return Ok(None);
     }
@@ -291,7 +296,6 @@ fn decode(entry: log::Entry<'_>, changes: &mut Vec<Change>) -> Result<Option<u64
             create_index: reader.u64()?,
             modify_index: reader.u64()?,
         }),
-        DELETE => Change::Delete { key: bytes(reader)?, index: reader.u64()? },
         BEGIN => Change::Begin(session(reader)?),
         END => Change::End(id(reader)?),
         DELAY => Change::Delay { key: bytes(reader)?, time: Duration::from_nanos(reader.u64()?) },
@@ -300,9 +304,9 @@ fn decode(entry: log::Entry<'_>, changes: &mut Vec<Change>) -> Result<Option<u64
     // The store never accepts larger records, and could not write them again.
     let fits = match &change {
         Change::Put(Entry { key, value, .. }) => key.len() + value.len() <= ENTRY_BYTES_MAX,
-        Change::Delete { key, .. } | Change::Delay { key, .. } => key.len() <= ENTRY_BYTES_MAX,
+        Change::Delay { key, .. } => key.len() <= ENTRY_BYTES_MAX,
         Change::Begin(session) => session.size() <= SESSION_BYTES_MAX,
-        Change::End(_) | Change::Indexes { .. } => true,
+        Change::Delete { .. } | Change::End(_) | Change::Indexes { .. } => true,
     };
     if !fits {
         return Err(Malformed::TooLarge);
