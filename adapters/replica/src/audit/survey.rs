@@ -69,6 +69,14 @@ pub(super) async fn refresh(member: &Member, replica: u64, node: &str) -> Option
     Some(())
 }
 
+/// Gossip can also list a replica under a former name, or a clone of it.
+fn is_member_on(member: &Member, replica: u64, node: &str) -> bool {
+    member
+        .membership()
+        .get_node(&replica)
+        .is_some_and(|listed| member.network.node_of(replica, listed) == node)
+}
+
 /// Keeps the survey up to date, and has the audit review each report. A silent replica does not delay the others.
 pub(super) async fn run(member: &Member) -> Infallible {
     let (heartbeat, audit) = (member.shared.settings.heartbeat, &member.audit);
@@ -83,7 +91,9 @@ pub(super) async fn run(member: &Member) -> Infallible {
             biased;
             Some((node, replica, asked, report)) = requests.next() => {
                 in_flight.remove::<String>(&node);
-                unanswered.retain(|id, _| *id != replica || Option::is_none(&report));
+                if Option::is_some(&report) && is_member_on(member, replica, &node) {
+                    unanswered.remove(&replica);
+                }
                 let survey = &mut lock(&audit.survey).0;
                 match report {
                     _ if survey.get(&node).is_some_and(|it| it.asked > asked) => {}
@@ -119,11 +129,7 @@ pub(super) async fn run(member: &Member) -> Infallible {
             if is_due && in_flight.len() < MEMBERS_MAX && in_flight.insert(node.clone()) {
                 let (replica, asked) = (advert.replica, Instant::now());
                 last_asked.insert(node.clone(), asked);
-                // Gossip can still list the replica under a former name.
-                if membership
-                    .get_node(&replica)
-                    .is_some_and(|listed| member.network.node_of(replica, listed) == node)
-                {
+                if is_member_on(member, replica, &node) {
                     unanswered.entry(replica).or_insert(asked);
                 }
                 requests.push(async move {

@@ -25,6 +25,8 @@ use crate::status::{Advert, Role};
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(600);
 /// In heartbeats: the time to wait for a leader.
 const LEADER_TIMEOUT: u32 = 100;
+/// In heartbeats: the time in which a follower notices that it cannot reach another, and gossip tells the leader.
+const LINK_CHECK_TIME: u32 = 55;
 
 /// Why an agent may leave.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -108,6 +110,12 @@ pub(crate) fn decide(member: &Member, replica: u64) -> io::Result<LeaveStep> {
                     "the other voters cannot all reach each other. Run `tidings store status` for details"
                         .to_owned(),
                 ),
+                // The others will have to elect a leader.
+                _ if replica == member.machine.identity().replica
+                    && departure.since.elapsed() < settings.heartbeat * LINK_CHECK_TIME =>
+                {
+                    LeaveStep::Wait("the other voters to check their connections".to_owned())
+                }
                 _ => LeaveStep::Unreplaced,
             }
         }

@@ -210,12 +210,11 @@ fn a_store_whose_followers_cannot_reach_each_other_cannot_lose_a_voter() {
     world.run(secs(3));
     world.cut(1, 2);
     world.cut(2, 1);
-    world.run(secs(5));
+    let leave = world.put(0, "/v1/agent/leave", "");
+    assert!(leave.status == 500 && leave.text().contains("cannot all reach each other"), "{leave:?}");
     assert_eq!(probe(&mut world, client, "redundancy"), "503 degraded");
     let found = status(&mut world, client);
     assert!(found["state"] == "degraded" && found.to_string().contains("n1 cannot reach n2"), "{found}");
-    let leave = world.put(0, "/v1/agent/leave", "");
-    assert!(leave.status == 500 && leave.text().contains("cannot all reach each other"), "{leave:?}");
     world.heal();
     world.eventually("the link works", |world| probe(world, client, "redundancy") == "200 redundant");
 }
