@@ -308,3 +308,19 @@ fn a_survivor_is_recovered_and_replicated_again() {
     let store = world.status(0).unwrap().advert.store.unwrap();
     assert!(store.id != old_id && store.predecessors == [old_id]);
 }
+
+#[test]
+fn a_recovered_store_grows_while_an_old_replica_is_running() {
+    let mut world = three_voters(1, 4, None);
+    world.run(secs(1));
+    world.wipe(0);
+    world.crash(2);
+    let survivor =
+        world.disk(2, |disk| Survivor::read(&disk.files()[&File::Store], &disk.files()[&File::Log])).unwrap();
+    world.disk(2, |disk| std::fs::write(disk.dir.join("store-id"), &survivor.predecessors[0])).unwrap();
+    world.disk(2, |disk| disk.edit(|files| drop(files.insert(File::Store, survivor.recover(1).file))));
+    world.start(2);
+    world.run(secs(5));
+    world.start_all();
+    world.eventually("it has three voters", |world| world.status(2).is_some_and(|it| it.voters.len() == 3));
+}

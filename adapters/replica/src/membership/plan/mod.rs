@@ -231,9 +231,10 @@ impl Situation<'_> {
 
     /// Why a store with one voter may be an accident, and must not take the real store's spares.
     fn rival(&self) -> Option<String> {
-        // A host that was rolled back to before the conversion converts itself again.
+        // A host that was rolled back to before the conversion converts itself again. A predecessor is no rival: a
+        // recovered store must grow even if one of the old replicas is back.
         let is_related =
-            |other: &StoreName| !matches!(other.lineage(self.store), Lineage::Same | Lineage::Unrelated);
+            |other: &StoreName| matches!(other.lineage(self.store), Lineage::Sibling | Lineage::Successor);
         match self.peers.iter().find(|it| it.is_alive && it.advert.store.as_ref().is_some_and(is_related)) {
             _ if self.voters().count() > 1 => None,
             Some(peer) => Some(format!("{} has another store that comes from the same data", peer.node)),
