@@ -191,7 +191,8 @@ impl ReplicaReport {
                     && !status.voters.contains(node)
                     && responding_voters.iter().all(|(_, it)| it.advert.replica != status.advert.replica)
             };
-            let renamed = replicas().filter(is_renamed).count();
+            let renamed =
+                BTreeSet::from_iter(replicas().filter(is_renamed).map(|(_, it)| it.advert.replica)).len();
             waiting.extend(advice_without_leader(&rows, voters.len(), renamed, has_served));
         }
         let current =

@@ -135,12 +135,13 @@ fn of_replicas(report: &ReplicaReport, is_created: bool) -> Option<Finding> {
         0 => format!("The store is available, but {defect}. Another failure would make it unavailable."),
         more => format!("The store is available, but {defect}. It can lose {more} more."),
     };
-    let advice =
-        advice(if report.replicas.iter().any(|it| matches!(it.role, Some(Role::Spare | Role::Learner))) {
-            "Start the missing agents again. A spare replaces a voter that stays down for 60 s."
+    let advice = advice(
+        if report.replicas.iter().any(|it| matches!(it.role, Some(Role::Spare | Role::Learner))) {
+            "Start the missing agents again. A spare replaces a voter that stays down for 60 s, or 10 s in Consul mode."
         } else {
             "Start the missing agents again, or start a spare: there is none to replace them."
-        });
+        },
+    );
     Some(Finding::new("store-degraded", members, seen, advice))
 }
 
