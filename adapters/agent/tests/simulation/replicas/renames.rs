@@ -175,6 +175,16 @@ fn only_the_flag_with_the_former_name_lets_a_majority_accept_a_rename() {
 }
 
 #[test]
+fn a_server_in_consul_mode_takes_the_former_name_from_its_overlay() {
+    let (mut world, client) = super::servers::cluster(&[3; 3], 3);
+    world.crash(1);
+    restart_as(&mut world, 2, "renamed", "");
+    assert_waits(&mut world, client, r#"store_renamed_from = \"n2\" in its overlay"#);
+    restart_as(&mut world, 2, "renamed", "n2");
+    world.eventually("the store serves", |world| world.value(client, "x") == "kept");
+}
+
+#[test]
 fn the_flag_does_not_vouch_for_a_damaged_record() {
     let (mut world, client) = with_client(1);
     world.crash(1);

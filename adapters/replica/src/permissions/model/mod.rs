@@ -295,7 +295,6 @@ fn mixed_versions_cause_neither_two_quorums_nor_a_lasting_outage() {
 }
 
 #[test]
-#[ignore = "takes half a minute; .ci/long runs it"]
 fn the_search_finds_the_outages_of_the_released_rules() {
     let (mut half_rename, mut foreign_name) = (None, None);
     // Leaving out faults only makes the search faster.
