@@ -212,6 +212,7 @@ fn a_store_whose_followers_cannot_reach_each_other_cannot_lose_a_voter() {
     world.cut(2, 1);
     let leave = world.put(0, "/v1/agent/leave", "");
     assert!(leave.status == 500 && leave.text().contains("cannot all reach each other"), "{leave:?}");
+    world.run(secs(2));
     assert_eq!(probe(&mut world, client, "redundancy"), "503 degraded");
     let found = status(&mut world, client);
     assert!(found["state"] == "degraded" && found.to_string().contains("n1 cannot reach n2"), "{found}");
