@@ -218,3 +218,43 @@ fn a_restored_majority_ignores_the_names_of_the_history_that_it_has_lost() {
     world.converge(secs(30)).unwrap();
     assert_eq!((world.value(2, "later"), world.count_logged(2, "files were set aside")), ("kept".into(), 1));
 }
+
+/// Pauses the leader later and later, until that happens while a follower is fetching its snapshot.
+#[test]
+fn a_follower_drops_a_snapshot_if_the_leader_was_fenced_during_the_download() {
+    let has_snapshot = |world: &World| world.contents(2).is_some_and(|it| it.store().get(b"large").is_some());
+    let peers_log =
+        |world: &World| world.disk(2, |disk| std::fs::read(disk.dir.join(File::Peers.name())).unwrap());
+    for delay in (4..).map(|step| millis(100) * step) {
+        let mut world = three_voters(1, 3, None);
+        world.run(secs(1));
+        world.crash(2);
+        for round in 0..3 {
+            world.write(0, "large", &round.to_string().repeat(3000)).unwrap();
+        }
+        world.run(secs(1));
+        // These faults keep the claim from completing, so no later term protects the follower.
+        world.disk(1, |disk| disk.is_full = true);
+        world.set_round_trip(2, millis(100));
+        world.cut(1, 2);
+        world.cut(2, 1);
+        world.start(2);
+        world.run(delay);
+        world.set_paused(0, true);
+        let clone = world.clone_host(0, "clone");
+        world.start(clone);
+        world.eventually("n2 has accepted the name", |world| {
+            world.status(2).is_some_and(|it| it.voters.contains(&"clone".into()))
+        });
+        world.crash(clone);
+        assert!(!has_snapshot(&world), "no pause has interrupted the download");
+        let before = peers_log(&world);
+        world.set_paused(0, false);
+        world.run(millis(500));
+        assert!(!has_snapshot(&world));
+        // A follower records where it has fetched a snapshot.
+        if peers_log(&world) != before {
+            return;
+        }
+    }
+}

@@ -52,8 +52,11 @@ async fn a_rolling_upgrade_and_a_rollback_lose_nothing() {
         for _ in 0..12 {
             written += 1;
             cluster.put(&format!("key/{written}"), "value").await;
+            cluster.put(&format!("tree/{written}"), "value").await;
             cluster.put("large", &written.to_string().repeat(400_000 / written.to_string().len())).await;
         }
+        // The versions apply this differently, and the next step compares their data.
+        assert_eq!(cluster.call(&cluster.client, "DELETE", "/v1/kv/tree/?recurse", "").await.json(), true);
         assert_eq!(cluster.count_keys("key").await, written);
     }
     for name in REPLICAS {
