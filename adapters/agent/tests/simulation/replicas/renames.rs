@@ -225,7 +225,7 @@ fn a_follower_drops_a_snapshot_if_the_leader_was_fenced_during_the_download() {
     let has_snapshot = |world: &World| world.contents(2).is_some_and(|it| it.store().get(b"large").is_some());
     let peers_log =
         |world: &World| world.disk(2, |disk| std::fs::read(disk.dir.join(File::Peers.name())).unwrap());
-    for delay in (4..).map(|step| millis(100) * step) {
+    for delay in (2..).map(|step| millis(100) * step) {
         let mut world = three_voters(1, 3, None);
         world.run(secs(1));
         world.crash(2);
@@ -233,14 +233,14 @@ fn a_follower_drops_a_snapshot_if_the_leader_was_fenced_during_the_download() {
             world.write(0, "large", &round.to_string().repeat(3000)).unwrap();
         }
         world.run(secs(1));
-        // These faults keep the claim from completing, so no later term protects the follower.
-        world.disk(1, |disk| disk.is_full = true);
         world.set_round_trip(2, millis(100));
         world.cut(1, 2);
         world.cut(2, 1);
         world.start(2);
         world.run(delay);
         world.set_paused(0, true);
+        // The claim cannot complete, so no later term protects the follower.
+        world.disk(1, |disk| disk.sync_time = secs(60));
         let clone = world.clone_host(0, "clone");
         world.start(clone);
         world.eventually("n2 has accepted the name", |world| {
