@@ -59,7 +59,9 @@ impl Member {
     }
 
     fn needs_snapshot(&self) -> bool {
-        let outdated = if self.machine.is_damaged() { u64::MAX } else { self.machine.outdated_bytes() };
+        let is_urgent =
+            self.machine.is_damaged() || self.machine.contents().last_range > self.machine.saved_position();
+        let outdated = if is_urgent { u64::MAX } else { self.machine.outdated_bytes() };
         self.space().is_compaction_due(outdated, self.shared.settings.compact_bytes as u64)
     }
 
@@ -111,7 +113,11 @@ impl Member {
             .ok()?
             .ok()?;
         let kept = (settings.compact_bytes as u64 / 4).min(self.space().log_max() / 8);
-        let Some(position) = self.log.purge_point(&snapshot, kept as usize) else { return Some(()) };
+        // A follower that is behind may come back with version 0.5.0, and then needs the snapshot.
+        let range = self.machine.contents().last_range.filter(|id| *id <= snapshot).map(|id| id.index);
+        let Some(position) = self.log.purge_point(&snapshot, kept as usize).max(range) else {
+            return Some(());
+        };
         self.check_room(self.log.bytes_after(position)).ok()?;
         self.raft.trigger().purge_log(position).await.ok()?;
         // The library postpones the purge while it is sending these entries.

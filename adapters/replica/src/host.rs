@@ -1,6 +1,7 @@
 //! What a replica needs from the program that runs it.
 
 use std::io;
+use std::ops::RangeInclusive;
 use std::pin::Pin;
 use std::time::Duration;
 
@@ -71,6 +72,11 @@ impl Settings {
     /// A disk with fewer free bytes counts as full.
     pub(crate) const fn free_min(&self) -> u64 {
         self.compact_bytes as u64 / 64
+    }
+
+    /// A delete of this many keys is logged as a range. Listing them would take more than `compact_bytes`.
+    pub(crate) const fn range_keys_min(&self) -> usize {
+        self.compact_bytes / 32
     }
 
     /// Also the leader's lease. It must exceed two round trips, because only one heartbeat is in flight at a time.
@@ -174,6 +180,9 @@ pub trait Host: Send + Sync + 'static {
     fn on_loaded(&self, store: &Store);
     /// Reports changes that have just become visible. Unless `is_recent`, they may have been committed long ago.
     fn on_changes(&self, changes: &[Change], is_recent: bool);
+
+    /// As [`on_changes`](Self::on_changes), after all keys in this range were deleted.
+    fn on_emptied(&self, keys: &RangeInclusive<Bytes>);
 
     /// Runs work that grows with the store on another thread, so that heartbeats continue.
     fn offload(&self, work: Box<dyn FnOnce() + Send>);

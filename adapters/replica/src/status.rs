@@ -85,6 +85,11 @@ impl Advert {
         self.protocol >= 3
     }
 
+    /// Whether it runs a version that can apply a delete that was logged as a range.
+    pub(crate) const fn can_read_ranges(&self) -> bool {
+        self.protocol >= 3
+    }
+
     /// Whether this replica leads as the only voter, although `other` knows later voters. Its files were then rolled back, and
     /// its term says nothing. It stops leading as soon as it learns that itself.
     #[must_use]

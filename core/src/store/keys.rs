@@ -94,12 +94,8 @@ impl Keys {
     pub(super) fn remove_all(&mut self, mut keys: &[Bytes]) {
         while let [first, _, ..] = keys {
             let entries = self.entries.iter_after(|entry| entry.0.key < first).map(|(entry, _)| &*entry.0);
-            let (mut count, mut freed) = (0, 0);
-            for (entry, _) in entries.zip(keys).take_while(|(entry, key)| entry.key == key) {
-                entry.session.map(|session| self.held.remove(&(session, entry.key.clone())));
-                freed += Store::entry_size(&entry.key, &entry.value);
-                count += 1;
-            }
+            let adjacent = entries.zip(keys).map_while(|(entry, key)| (entry.key == key).then_some(entry));
+            let (count, freed) = release(&mut self.held, adjacent);
             self.bytes -= freed;
             self.replaced_bytes += freed;
             match &keys[..count] {
@@ -110,6 +106,17 @@ impl Keys {
             keys = &keys[count.max(1)..];
         }
         keys.iter().for_each(|last| drop(self.replace(last, None)));
+    }
+
+    /// Removes the entries from `first` to `last`, and records that without tombstones.
+    pub(super) fn delete_range(&mut self, first: &[u8], last: &[u8], index: u64) {
+        let entries = self.entries.iter_after(|entry| *entry.0.key < *first).map(|(entry, _)| &*entry.0);
+        let (_, freed) = release(&mut self.held, entries.take_while(|entry| *entry.key <= *last));
+        self.bytes -= freed;
+        self.replaced_bytes += freed;
+        self.entries.remove_range(first, last);
+        self.index = self.index.max(index);
+        self.forget_until(index);
     }
 
     /// Records the index of a committed write.
@@ -169,6 +176,14 @@ impl Keys {
     pub(super) fn len(&self) -> usize {
         self.entries.len()
     }
+}
+
+/// Releases the locks on these entries. Returns their number and their total size.
+fn release<'a>(held: &mut Set<(SessionId, Bytes)>, entries: impl Iterator<Item = &'a Entry>) -> (usize, u64) {
+    entries.fold((0, 0), |(count, size), entry| {
+        entry.session.map(|session| held.remove(&(session, entry.key.clone())));
+        (count + 1, size + Store::entry_size(&entry.key, &entry.value))
+    })
 }
 
 /// Orders entries by key. Snapshots share the entry, so copying a node of the map copies only pointers.

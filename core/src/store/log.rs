@@ -36,9 +36,12 @@
 //!
 //! The fields of a session are: ID, name, node, lock-delay in ns, 1 if its keys are deleted when it ends, TTL in ns,
 //! TTL as text, three lists of checks (node checks, service checks, and both kinds mixed), and create index.
+//!
+//! A replica's log can also have `range` entries, with the first and the last key to delete. A store's file never does.
 
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::ops::RangeInclusive;
 use core::time::Duration;
 
 use bytes::Bytes;
@@ -55,6 +58,7 @@ pub const FORMAT: u64 = 1;
 const STORE: &[u8] = b"store";
 const PUT: &[u8] = b"put";
 const DELETE: &[u8] = b"delete";
+const RANGE: &[u8] = b"range";
 const BEGIN: &[u8] = b"begin";
 const END: &[u8] = b"end";
 const DELAY: &[u8] = b"delay";
@@ -95,6 +99,15 @@ pub fn append(out: &mut Vec<u8>, commit: &Commit) {
     entry(out, buffer, COMMIT, |writer| {
         writer.uint(commit.index);
     });
+}
+
+/// Appends a commit that deletes all keys in a range. Only [`decode_runs`] can read it.
+#[doc(hidden)]
+pub fn append_range(out: &mut Vec<u8>, index: u64, keys: &RangeInclusive<Bytes>) {
+    entry(out, &mut Vec::new(), RANGE, |writer| {
+        writer.array(2).bytes(keys.start()).bytes(keys.end());
+    });
+    append(out, &Commit { index, changes: Vec::new() });
 }
 
 /// Changes per commit in a dump.
@@ -221,6 +234,8 @@ pub enum Run {
         index: u64,
         keys: Vec<Bytes>,
     },
+    /// See [`append_range`].
+    Range(RangeInclusive<Bytes>),
     Others(Vec<Change>),
 }
 
@@ -242,6 +257,10 @@ pub fn decode_runs(bytes: &Bytes) -> Result<Vec<(u64, Vec<Run>)>, Malformed> {
             }
             continue;
         }
+        if let log::Entry::Put { key: RANGE, value } = entry {
+            runs.push(Run::Range(range(&mut Reader::new(value))?));
+            continue;
+        }
         match (decode(entry, &mut decoded)?, runs.last_mut()) {
             (Some(index), _) => commits.push((index, core::mem::take(&mut runs))),
             _ if decoded.is_empty() => return Err(Malformed::Type),
@@ -257,6 +276,11 @@ fn delete<'a>(reader: &mut Reader<'a>) -> Result<(&'a [u8], u64), Malformed> {
     reader.array_len()?;
     let (key, index) = (reader.bytes()?, reader.u64()?);
     if key.len() <= ENTRY_BYTES_MAX { Ok((key, index)) } else { Err(Malformed::TooLarge) }
+}
+
+fn range(reader: &mut Reader<'_>) -> Result<RangeInclusive<Bytes>, Malformed> {
+    reader.array_len()?;
+    Some(bytes(reader)?..=bytes(reader)?).filter(|keys| !keys.is_empty()).ok_or(Malformed::Range)
 }
 
 /// The format version, if `entry` is the header entry of a store's log.

@@ -4,33 +4,31 @@
 //! writes that arrive meanwhile share the next. Reads use the applied copy. A response without a commit is valid only after
 //! a quorum has confirmed that this replica still leads, so no guarantee depends on clocks.
 
+mod batch;
 pub(crate) mod work;
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
 
-use bytes::Bytes;
 use futures_util::future::try_join;
 use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
 use tidings_core::Time;
-use tidings_core::store::{Change, Commit, Session, SessionId, Store, log};
+use tidings_core::store::{Change, Commit, Session, SessionId, Store};
 use tokio::sync::{Notify, RwLock, oneshot};
 use tokio::time::sleep;
 
+use self::batch::Queued;
 use self::work::{holds_many_locks, written_bytes};
 use crate::host::{Host, bug, lock, offload};
 use crate::machine::Machine;
 use crate::member::Member;
 use crate::replica::Error;
-use crate::types::{PIECE_BYTES_MAX, Piece, Proposal, Types};
+use crate::types::{Piece, Proposal, Types};
 
 /// Pieces that are proposed but not yet applied. This keeps a large restore from filling the queue of the disk.
 const PIECES_IN_FLIGHT_MAX: usize = 16;
-/// A batch with more changes or bytes is encoded on another thread.
-const INLINE_CHANGES_MAX: usize = 512;
-const INLINE_BYTES_MAX: u64 = 256 << 10;
 /// Sessions that expire before other tasks get a turn.
 const EXPIRIES_PER_TURN: usize = 256;
 
@@ -43,6 +41,7 @@ pub(crate) struct Leader {
     epoch: u64,
     host: Arc<dyn Host>,
     machine: Machine,
+    range_keys_min: usize,
     /// The applied copy, plus the commits that are queued or in flight.
     working: Mutex<Store>,
     /// A large write runs against a clone of `working`, and holds this lock exclusively. Other writes share it, and
@@ -61,7 +60,7 @@ pub(crate) struct Leader {
 
 #[derive(Default)]
 struct Queue {
-    commits: Vec<Commit>,
+    commits: Vec<Queued>,
     /// The requests that wait until `commits` and everything before them is applied.
     waiting: Vec<oneshot::Sender<Outcome>>,
     is_batch_in_flight: bool,
@@ -114,6 +113,7 @@ impl Leader {
             epoch,
             host,
             machine,
+            range_keys_min: member.shared.settings.range_keys_min(),
             working,
             queue,
             writing: Arc::default(),
@@ -227,7 +227,7 @@ impl Leader {
         if working.next_expiry().is_some_and(|next| next_expiry.is_none_or(|before| next < before)) {
             self.has_new_session.notify_one();
         }
-        Ok((value, self.enqueue(commit.as_ref().map_or(0, written_bytes), commit)?))
+        Ok((value, self.enqueue(commit.as_ref().map_or(0, written_bytes), commit.map(Queued::Changes))?))
     }
 
     /// The request must not create a session.
@@ -239,10 +239,12 @@ impl Leader {
         let (leader, now) = (Arc::clone(self), self.machine.now());
         let execute = move || {
             let mut store = lock(&leader.working).clone();
-            let (value, commit) = request(&mut store, now);
+            let (value, mut commit) = request(&mut store, now);
+            let range = commit.as_ref().and_then(|commit| leader.as_range(&store, commit));
             let (bytes, mut working) = (commit.as_ref().map_or(0, written_bytes), lock(&leader.working));
             store.adopt_renewals(&working, &commit);
-            let wait = leader.enqueue(bytes, commit)?;
+            // The keys of a range are freed after the locks are released.
+            let wait = leader.enqueue(bytes, range.or_else(|| commit.take().map(Queued::Changes)))?;
             std::mem::swap(&mut *working, &mut store);
             drop((working, writing));
             Ok((value, wait))
@@ -251,7 +253,7 @@ impl Leader {
     }
 
     /// The caller holds `working`, so that commits are queued in order.
-    fn enqueue(&self, bytes: u64, commit: Option<Commit>) -> Result<Wait, Error> {
+    fn enqueue(&self, bytes: u64, commit: Option<Queued>) -> Result<Wait, Error> {
         let mut queue = lock(&self.queue);
         if queue.is_closed {
             return Err(Error::NotLeader);
@@ -327,14 +329,15 @@ impl Leader {
                 queue.is_batch_in_flight = true;
                 (std::mem::take(&mut queue.commits), std::mem::take(&mut queue.waiting), queue.bytes)
             };
-            let (mut bytes, mut in_flight) = (self.encode(commits, size).await?, VecDeque::new());
+            let ((mut bytes, piece_len), mut in_flight) =
+                (self.encode(commits, size).await?, VecDeque::new());
             while !bytes.is_empty() || !in_flight.is_empty() {
                 if bytes.is_empty() || in_flight.len() == PIECES_IN_FLIGHT_MAX {
                     let applied: Applied = in_flight.pop_front()?;
                     applied.await.ok()?.ok().filter(|response| response.data)?;
                     continue;
                 }
-                let part = bytes.split_to(bytes.len().min(PIECE_BYTES_MAX));
+                let part = bytes.split_to(bytes.len().min(piece_len));
                 let piece = Piece { epoch: self.epoch, sequence, is_last: bytes.is_empty(), bytes: part };
                 in_flight.push_back(self.propose(member, Proposal::Piece(piece)).await?);
                 sequence += 1;
@@ -343,21 +346,6 @@ impl Leader {
             let mut queue = lock(&self.queue);
             (queue.is_batch_in_flight, queue.bytes) = (false, queue.bytes.saturating_sub(size));
             self.drained.notify_waiters();
-        }
-    }
-
-    async fn encode(&self, commits: Vec<Commit>, size: u64) -> Option<Bytes> {
-        let changes: usize = commits.iter().map(|commit| commit.changes.len()).sum();
-        let encode = move || {
-            let mut bytes = Vec::new();
-            commits.iter().for_each(|commit| log::append(&mut bytes, commit));
-            bytes.shrink_to_fit();
-            Bytes::from(bytes)
-        };
-        if changes > INLINE_CHANGES_MAX || size > INLINE_BYTES_MAX {
-            offload(&*self.host, encode).await.ok()
-        } else {
-            Some(encode())
         }
     }
 

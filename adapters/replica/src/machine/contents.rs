@@ -8,8 +8,9 @@ use tidings_core::store::log::Run;
 use tidings_core::store::{self, Change, Commit, Store};
 use tidings_core::{Malformed, Time, log};
 
+use crate::host::Host;
 use crate::snapshot::{Progress, SKIPPED_MAX};
-use crate::types::{Entry, Proposal, StoredMembership, nonce_of};
+use crate::types::{Entry, LogId, Proposal, StoredMembership, nonce_of};
 
 /// Changes that are reported to the host at a time, so that it never holds its locks for long.
 const CHANGES_PER_REPORT: usize = 1024;
@@ -21,6 +22,8 @@ pub struct Contents {
     pub(crate) progress: Progress,
     /// The pieces of a batch whose last piece has not arrived yet.
     pub(crate) incomplete: Vec<Bytes>,
+    /// The latest entry that has deleted a range, which version 0.5.0 cannot apply.
+    pub(crate) last_range: Option<LogId>,
 }
 
 /// What an entry means for the store.
@@ -43,7 +46,7 @@ pub(crate) struct Unchecked {
 
 impl Contents {
     pub(crate) const fn new(store: Store, progress: Progress) -> Contents {
-        Contents { store, progress, incomplete: Vec::new() }
+        Contents { store, progress, incomplete: Vec::new(), last_range: None }
     }
 
     #[must_use]
@@ -114,6 +117,10 @@ impl Contents {
             for run in runs {
                 match run {
                     Run::Deletes { index, keys } => self.store.apply_deletes(*index, keys),
+                    Run::Range(keys) => {
+                        self.store.apply_range(*index, keys);
+                        self.last_range = self.progress.meta.last_log_id;
+                    }
                     Run::Others(all) => {
                         all.chunks(CHANGES_PER_REPORT).for_each(|it| self.store.apply(now, commit(it)))
                     }
@@ -141,9 +148,11 @@ fn decode_batch(pieces: &[Bytes]) -> Result<Vec<(u64, Vec<Run>)>, Malformed> {
     store::log::decode_runs(&bytes.into())
 }
 
-/// Passes changes to `receive`, a few at a time.
-pub(super) fn report(run: Run, receive: impl Fn(&[Change])) {
+/// Passes changes to the host, a few at a time.
+pub(super) fn report(run: Run, host: &dyn Host, is_recent: bool) {
+    let receive = |changes: &[Change]| host.on_changes(changes, is_recent);
     match run {
+        Run::Range(keys) => host.on_emptied(&keys),
         Run::Others(changes) => changes.chunks(CHANGES_PER_REPORT).for_each(receive),
         Run::Deletes { index, keys } => {
             let mut changes = keys.into_iter().map(|key| Change::Delete { key, index });

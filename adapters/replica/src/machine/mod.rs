@@ -283,7 +283,7 @@ impl Machine {
             machine.0.size.store(store.size(), Ordering::Relaxed);
             machine.0.is_new.store(store.index() == 0, Ordering::Relaxed);
             for run in changes {
-                contents::report(run, |changes| machine.0.host.on_changes(changes, is_recent));
+                contents::report(run, &*machine.0.host, is_recent);
             }
             drop(applying);
             // Later writes need not wait until the deleted entries are freed.

@@ -82,6 +82,8 @@ impl Host for Files {
 
     fn on_changes(&self, _: &[Change], _: bool) {}
 
+    fn on_emptied(&self, _: &std::ops::RangeInclusive<Bytes>) {}
+
     fn offload(&self, work: Box<dyn FnOnce() + Send>) {
         work();
     }

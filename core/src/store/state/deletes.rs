@@ -1,12 +1,14 @@
 //! Deletes many keys at once.
 //!
-//! A commit lists every deleted key, because that is the only form that earlier versions can read.
+//! A commit lists every deleted key, because that is the only form that earlier versions can read. Replicas can
+//! exchange it as a range.
 
 use alloc::vec::{IntoIter, Vec};
+use core::ops::RangeInclusive;
 
 use bytes::Bytes;
 
-use crate::store::{Change, Commit, Store};
+use crate::store::{Change, Commit, ENTRY_BYTES_MAX, Store};
 
 impl Store {
     /// Applies consecutive [`Change::Delete`]s with this index.
@@ -14,6 +16,23 @@ impl Store {
     pub fn apply_deletes(&mut self, index: u64, keys: &[Bytes]) {
         self.keys.remove_all(keys);
         self.keys.deleted(keys.iter(), keys.len(), index);
+    }
+
+    /// The range of keys that the latest commit has emptied, if it has done nothing else.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn emptied_range(&self, Commit { changes, .. }: &Commit) -> Option<RangeInclusive<Bytes>> {
+        let (first, last) = (deleted_key(changes.first()?)?, deleted_key(changes.last()?)?);
+        // Any other change would sort before the first key.
+        let is_range = changes.iter().map(deleted_key).is_sorted()
+            && self.keys.entries_from(first).next().is_none_or(|next| next.key > last);
+        (is_range && first.len() + last.len() <= ENTRY_BYTES_MAX).then(|| first.clone()..=last.clone())
+    }
+
+    /// Applies the changes of a commit that has [emptied a range](Self::emptied_range).
+    #[doc(hidden)]
+    pub fn apply_range(&mut self, index: u64, keys: &RangeInclusive<Bytes>) {
+        self.keys.delete_range(keys.start(), keys.end(), index);
     }
 
     /// Removes the entries below a prefix, and commits that.

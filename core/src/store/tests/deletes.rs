@@ -34,6 +34,36 @@ fn assert_same(a: &Store, b: &Store) {
     assert!(a.held_by(id(1)).eq(b.held_by(id(1))));
 }
 
+fn replay_as_range(before: &Store, after: &Store, commit: &Commit) -> Option<Store> {
+    let (mut store, mut bytes) = (before.clone(), Vec::new());
+    crate::log::start(&mut bytes);
+    log::append_range(&mut bytes, commit.index, &after.emptied_range(commit)?);
+    let (index, runs) = log::decode_runs(&bytes.into()).unwrap().remove(0);
+    let [Run::Range(keys)] = &runs[..] else { panic!("it is not a range") };
+    store.apply(Time::ZERO, Commit { index, changes: Vec::new() });
+    store.apply_range(index, keys);
+    Some(store)
+}
+
+#[test]
+fn a_transaction_counts_as_a_range_only_if_that_has_the_same_effect() {
+    let operation = |n: u32| match n {
+        0..4 => Operation::DeleteTree { prefix: format!("{n:04}").into() },
+        4..8 => Operation::Delete { key: key(n + 4), index: None },
+        _ => Operation::Put { key: key(n + 1), value: "new".into(), flags: 0, condition: Condition::Always },
+    };
+    let (before, mut ranges) = (filled(40), 0);
+    for n in 0..1000 {
+        let mut after = before.clone();
+        let commit = after.transact(Time::ZERO, &[n % 10, n / 10 % 10, n / 100].map(operation)).1.unwrap();
+        let Some(replayed) = replay_as_range(&before, &after, &commit) else { continue };
+        assert!(replayed.entries_from(b"").eq(after.entries_from(b"")), "{commit:?}");
+        assert!(replayed.size() == after.size() && replayed.held_by(id(1)).eq(after.held_by(id(1))));
+        ranges += 1;
+    }
+    assert!(ranges > 50, "{ranges}");
+}
+
 /// The ranges can overlap, come in any order, and include missing keys.
 #[quickcheck]
 fn deleting_keys_together_equals_deleting_each(ranges: Vec<(u16, u8)>) {
@@ -59,6 +89,7 @@ fn a_tree_with_too_many_keys_for_tombstones_is_deleted_the_same_way_everywhere()
     assert_same(&with_check, &alone);
     assert!(failed.transact(Time::ZERO, &[tree, Operation::Get { key: key(1) }]).0.is_err());
     assert_same(&failed, &before);
+    assert_same(&replay_as_range(&before, &alone, &commit).unwrap(), &alone);
     applied.apply(Time::ZERO, commit);
     assert_same(&applied, &alone);
 }
@@ -76,6 +107,7 @@ fn runs_hold_the_changes_that_were_logged(kinds: Vec<u8>) {
     let (index, runs) = log::decode_runs(&bytes).unwrap().remove(0);
     let changes = runs.into_iter().flat_map(|run| match run {
         Run::Deletes { index, keys } => keys.into_iter().map(|key| Change::Delete { key, index }).collect(),
+        Run::Range(_) => unreachable!(),
         Run::Others(changes) => changes,
     });
     assert_eq!(Commit { index, changes: changes.collect() }, commit);

@@ -8,11 +8,12 @@ use bytes::Bytes;
 use super::choice;
 use crate::log;
 use crate::store::log as kept;
-use crate::store::{Condition, Operation, SessionId, Store};
+use crate::store::{Commit, Condition, Operation, SessionId, Store};
 use crate::time::Time;
 
 /// Keys of a log's entries; one that no version knows.
-const KINDS: [&[u8]; 8] = [b"put", b"delete", b"begin", b"end", b"delay", b"indexes", b"commit", b"other"];
+const KINDS: [&[u8]; 9] =
+    [b"put", b"delete", b"begin", b"end", b"delay", b"indexes", b"commit", b"other", b"range"];
 
 /// The log of keys and sessions. The first byte selects: a raw file; or the contents of entries, to get past the
 /// checksums.
@@ -32,7 +33,32 @@ pub fn store_log(bytes: &[u8]) {
     let again = kept::read(&written, Time::ZERO);
     assert_eq!((again.fault, again.good_len), (None, written.len()));
     assert_eq!(again.store.to_commit(Time::ZERO), dump, "what was read is written otherwise");
-    live_on(read.store);
+    live_on(read.store.clone());
+    live_on(apply_as_replica(read.store, &log));
+}
+
+/// Applies the log's commits once more, with the decoder for a replica's batches.
+fn apply_as_replica(mut store: Store, file: &[u8]) -> Store {
+    let mut batch = Vec::new();
+    log::start(&mut batch);
+    log::replay(file)
+        .entries()
+        .skip(1)
+        .for_each(|entry| log::append(&mut batch, entry).expect("it was read"));
+    for (index, runs) in kept::decode_runs(&batch.into()).unwrap_or_default() {
+        for run in runs {
+            match run {
+                kept::Run::Deletes { index, keys } => store.apply_deletes(index, &keys),
+                kept::Run::Others(changes) => store.apply(Time::ZERO, Commit { index, changes }),
+                kept::Run::Range(keys) => {
+                    let others = store.entries_from(b"").filter(|it| !keys.contains(&it.key)).count();
+                    store.apply_range(index, &keys);
+                    assert_eq!(store.len(), others);
+                }
+            }
+        }
+    }
+    store
 }
 
 /// A valid log: a byte for the kind of an entry, one for the length of its value, the value, and again.

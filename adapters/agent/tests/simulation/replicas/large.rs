@@ -1,6 +1,7 @@
 //! Large reads and deletes, on replicas and on a single store host.
 
 use serde_json::{Value, json};
+use tidings_replica::File;
 
 use super::with_client;
 use crate::harness::{World, secs};
@@ -27,6 +28,43 @@ fn a_slow_reader_gets_the_state_at_which_it_started() {
             let reply = world.reply(reader);
             assert!((reply.index(), &reply.body) == (before.index(), &before.body), "{}", reply.status);
         }
+    }
+}
+
+#[test]
+fn a_very_large_delete_is_logged_as_a_range_that_leaves_no_trace_for_a_rollback() {
+    let has_range = |world: &World, host| {
+        world.disk(host, |disk| disk.files()[&File::Log].windows(5).any(|it| it == b"range"))
+    };
+    for crashes in [false, true] {
+        let (mut world, client) = with_client(1);
+        // The neighbors are so large that the delete alone would not cause a compaction.
+        ["big", "big0"].into_iter().for_each(|key| world.set(0, key, &"a".repeat(400_000)));
+        for round in 0..7 {
+            let set = |n| json!({"KV": {"Verb": "set", "Key": format!("big/{round}/{n}")}});
+            assert_eq!(world.put(0, "/v1/txn", (0..100).map(set).collect::<Value>()).status, 200);
+        }
+        let id = world.put(client, "/v1/session/create", "").id();
+        assert_eq!(world.put(client, &format!("/v1/kv/big/5/5?acquire={id}"), "").text(), "true");
+        let index = world.get(client, ALL).index();
+        let watches = ["big/?keys", "big/5/?keys", "big/5/5?raw"]
+            .map(|target| world.watch(client, &format!("/v1/kv/{target}&index={index}")));
+        world.run(secs(2));
+        world.crash(2);
+        assert_eq!(world.request(0, "DELETE", ALL, "").status, 200);
+        assert!(has_range(&world, 0));
+        if crashes {
+            (0..2).for_each(|host| world.crash(host));
+            (0..2).for_each(|host| world.start(host));
+        } else {
+            watches.into_iter().for_each(|it| assert_eq!(world.wait(secs(1), it).unwrap().status, 404));
+        }
+        world.run(secs(5));
+        assert!(!has_range(&world, 0) && !has_range(&world, 1));
+        assert_eq!(world.get(client, "/v1/kv/big?keys").json(), json!(["big", "big0"]));
+        world.start(2);
+        world.converge(secs(10)).unwrap();
+        world.compare_replicas().unwrap();
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::process::Command;
 
+use serde_json::{Value, json};
 use tidings_test_support::wait::until_async;
 
 use crate::support::cluster::agents::Agent;
@@ -54,6 +55,14 @@ async fn a_rolling_upgrade_and_a_rollback_lose_nothing() {
             cluster.put(&format!("key/{written}"), "value").await;
             cluster.put(&format!("tree/{written}"), "value").await;
             cluster.put("large", &written.to_string().repeat(400_000 / written.to_string().len())).await;
+        }
+        // One follower has just been rolled back, so the leader must not log even this tree as a range.
+        if step == REPLICAS.len() {
+            for batch in 0..1320 {
+                let set = |n| json!({"KV": {"Verb": "set", "Key": format!("tree/{batch}/{n}")}});
+                let body = Value::from_iter((0..100).map(set)).to_string();
+                assert_eq!(cluster.call(&cluster.client, "PUT", "/v1/txn", &body).await.status, 200);
+            }
         }
         // The versions apply this differently, and the next step compares their data.
         assert_eq!(cluster.call(&cluster.client, "DELETE", "/v1/kv/tree/?recurse", "").await.json(), true);

@@ -3,6 +3,7 @@
 //! This is kept in memory. After a restart, the next renewal tells the agent again, and the time is a lower bound.
 
 use std::collections::{BTreeMap, HashMap};
+use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 use chrono::{DateTime, Utc};
@@ -43,6 +44,10 @@ impl HolderIndex {
                 _ => {}
             }
         }
+    }
+
+    pub(super) fn remove_range(&mut self, keys: &RangeInclusive<Bytes>) {
+        self.locks.retain(|key, _| !keys.contains(key));
     }
 
     pub(super) fn get(&self, key: &Bytes) -> Option<((SessionId, Bytes), Holder)> {

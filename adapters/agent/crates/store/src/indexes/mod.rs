@@ -3,6 +3,7 @@
 mod holders;
 mod watchers;
 
+use std::ops::RangeInclusive;
 use std::sync::Mutex;
 
 use bytes::Bytes;
@@ -52,6 +53,12 @@ impl Indexes {
         self.watchers.wake(changes);
         self.nodes.follow(changes);
         self.holders.follow(changes, since);
+    }
+
+    /// As [`follow`](Self::follow), after all keys in a range were deleted.
+    pub(super) fn follow_emptied(&mut self, keys: &RangeInclusive<Bytes>) {
+        self.watchers.wake_range(keys);
+        self.holders.remove_range(keys);
     }
 
     /// The nodes that have sessions.

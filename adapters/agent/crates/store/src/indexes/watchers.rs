@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Bound::{Included, Unbounded};
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -63,6 +64,13 @@ impl Watchers {
                 Change::Delay { .. } | Change::Indexes { .. } => {}
             }
         }
+    }
+
+    pub(super) fn wake_range(&self, range: &RangeInclusive<Bytes>) {
+        // A prefix that sorts before the range matches its first key, or none.
+        self.wake_key(range.start());
+        let within = self.keys.iter().chain(&self.prefixes).filter(|(key, _)| range.contains(*key));
+        within.for_each(|(_, notifier)| notifier.notify_waiters());
     }
 
     fn wake_session(&self, id: SessionId) {

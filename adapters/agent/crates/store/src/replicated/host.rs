@@ -1,6 +1,7 @@
 //! Gives a replica this agent's disk, network and gossip.
 
 use std::io;
+use std::ops::RangeInclusive;
 use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
@@ -169,6 +170,10 @@ impl Host for AgentHost {
 
     fn on_changes(&self, changes: &[Change], is_recent: bool) {
         lock(&self.indexes).follow(changes, if is_recent { Since::At } else { Since::Before });
+    }
+
+    fn on_emptied(&self, keys: &RangeInclusive<Bytes>) {
+        lock(&self.indexes).follow_emptied(keys);
     }
 
     fn offload(&self, work: Box<dyn FnOnce() + Send>) {
