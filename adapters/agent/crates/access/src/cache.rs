@@ -173,9 +173,7 @@ impl TokenCache {
     pub fn needs_fetch(&self, hash: Hash) -> bool {
         let state = lock(&self.state);
         match state.entries.contains_key(&hash) {
-            true => {
-                state.outage.is_none() && [false, true].iter().any(|it| state.suspects.contains(&(*it, hash)))
-            }
+            true => state.outage.is_none() && state.is_suspect(hash),
             false => !state.missing.contains_key(&hash),
         }
     }
@@ -183,6 +181,12 @@ impl TokenCache {
     /// The store's index of the latest change that has been applied.
     pub fn index(&self) -> u64 {
         lock(&self.state).index
+    }
+
+    /// Whether this token reflects all of the store's changes up to `index`.
+    pub(super) fn is_current(&self, hash: Hash, index: u64) -> bool {
+        let state = lock(&self.state);
+        state.outage.is_none() && state.index >= index && !state.is_suspect(hash)
     }
 
     /// Waits for a request to the store that starts after this call, whether or not it succeeds.
@@ -307,6 +311,10 @@ impl State {
             }
             Err(why) => _ = self.missing.insert(hash, why),
         }
+    }
+
+    fn is_suspect(&self, hash: Hash) -> bool {
+        [false, true].iter().any(|it| self.suspects.contains(&(*it, hash)))
     }
 
     fn clear_suspicion(&mut self, hash: Hash) {

@@ -142,6 +142,23 @@ impl Caller {
             || self.cached().is_some_and(CachedToken::is_replaced)
     }
 
+    /// Waits until [`is_outdated`](Self::is_outdated) reflects the store's changes up to `index`.
+    ///
+    /// # Errors
+    /// The store has not confirmed the token.
+    pub async fn catch_up(&self, index: u64) -> Result<(), Denied> {
+        let Some(gate) = &self.gate else { return Ok(()) };
+        let Some(hash) = gate.hash_in_store(self.credentials.identity) else { return Ok(()) };
+        if !gate.cache().is_current(hash, index) {
+            gate.cache().fetch(hash).await;
+        }
+        let reason = "No cluster leader: the store has not confirmed it; try again";
+        gate.cache()
+            .is_current(hash, index)
+            .then_some(())
+            .ok_or_else(|| Denied::Unavailable(reason.to_owned()))
+    }
+
     /// Waits until a valid token from the store changes, expires or is revoked.
     pub async fn changed(&self) {
         let Some(cached) = self.cached() else { return std::future::pending().await };

@@ -46,11 +46,18 @@ impl<'a> Call<'a> {
         find_unready(self.agent.catalog.node(), &self.agent.tracker, self.backend)
     }
 
+    /// Checks the caller's token against a state that is at least as recent as all earlier reads.
+    pub(crate) async fn confirm_caller(&self) -> Result<(), Error> {
+        if self.backend.has_token_changed(&self.caller).await? { Err(Error::Conflict) } else { Ok(()) }
+    }
+
     pub(crate) async fn draft(&self) -> Result<Draft<'a>, Error> {
         if self.shared.store.uses_etcd() {
             self.shared.store.synced().await;
         }
         let mut draft = Draft::open(self.backend, self.shared.turn.lock().await).await?;
+        // Any later change makes the commit fail.
+        self.confirm_caller().await?;
         // Once the store has ACLs, a host that is down must not block writes. Nor must gossip, if TLS keeps out old versions.
         let trusts_gossip = !self.agent.tracker.tls().is_required();
         draft.unready = self.unready().filter(|it| draft.state.index == 0 || it.is_certain && trusts_gossip);

@@ -192,24 +192,32 @@ impl Acls {
         if !route.ignores_token() {
             backend.load_token(self.gate(), request.credentials.identity).await;
         }
-        let mut call = Call::new(&self.shared, backend, self.caller(route, request).await);
+        let caller = std::sync::Mutex::new(self.caller(route, request).await);
+        let attempt = || async {
+            let call = Call::new(&self.shared, backend, self.caller(route, request).await);
+            *lock(&caller) = call.caller.clone();
+            self.authorize(route, &call.caller)?;
+            let response = boxed(handle(&call, route, request)).await?;
+            if request.method == Method::GET {
+                call.confirm_caller().await?;
+            }
+            Ok::<_, Error>(response)
+        };
         let result = async {
-            if self.authorize(route, &call.caller)? {
+            let needs_no_token = self.authorize(route, &lock(&caller))?;
+            if needs_no_token {
                 request.forwarded_by.as_ref().map_or(Ok(()), |_| self.limiter.admit(request))?;
             } else if let Some(wait) = wait_of(request)? {
                 backend.read(ReadTarget::Key(acl_keys::STATE.into()), Some(wait), false).await?;
-                backend.load_token(self.gate(), request.credentials.identity).await;
-                call = Call::new(&self.shared, backend, self.caller(route, request).await);
-                self.authorize(route, &call.caller)?;
             }
             let _permit = if let Route::List(_) = route { self.lists.acquire().await.ok() } else { None };
-            retried(|| boxed(handle(&call, route, request))).await
+            retried(|| boxed(attempt())).await
         };
         let result = result.await;
         if let (Route::Login | Route::Bootstrap, Err(error @ ApiError::Response(_))) = (route, &result) {
             self.gate().record_failure(&request.path, request.credentials, &error.to_string());
         }
-        audited(agent.name(), &call.caller, request, result)
+        audited(agent.name(), &lock(&caller), request, result)
     }
 
     async fn serve_member(&self, backend: &StoreBackend, request: &Request) -> Result<Response, ApiError> {

@@ -5,14 +5,15 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tidings_agent_access::{Gate, Identity};
+use tidings_agent_access::{Caller, Gate, Identity};
 use tidings_agent_runtime::threads::bulk;
 use tidings_core::Time;
 use tidings_core::store::{Entry, Failed, Operation, Store};
 
 use super::indexes::index_of;
 use super::{
-    PAGE_BYTES, ReadResult, ReadTarget, StoreBackend, StoreError, WaitOptions, acl_keys, or_empty, page_size,
+    ApiError, PAGE_BYTES, ReadResult, ReadTarget, StoreBackend, StoreError, WaitOptions, acl_keys, or_empty,
+    page_size,
 };
 
 /// The store at one moment. It may be the last owner of much deleted data, so another thread frees it.
@@ -171,6 +172,28 @@ impl StoreBackend {
             return Box::pin(gate.cache().fetch(hash)).await;
         }
         gate.load(identity).await;
+    }
+
+    /// Whether a caller's token from the store has changed by now. With etcd, the cache lags behind other agents' writes,
+    /// and a revoked token must not read or create another in that time.
+    ///
+    /// # Errors
+    /// The store is unavailable.
+    pub async fn has_token_changed(&self, caller: &Caller) -> Result<bool, ApiError> {
+        if caller.accessor_id().is_none() {
+            return Ok(false);
+        }
+        let revision = match self.peek(|store| store.get(acl_keys::REVISION).cloned()) {
+            Some(entry) => entry,
+            None => Box::pin(self.read(ReadTarget::Key(acl_keys::REVISION.into()), None, false))
+                .await?
+                .entries
+                .pop(),
+        };
+        if let Some(revision) = revision {
+            caller.catch_up(revision.modify_index).await?;
+        }
+        Ok(caller.is_outdated())
     }
 
     /// Reads this agent's copy, however old it is. `read` must be brief.

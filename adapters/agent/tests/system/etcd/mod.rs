@@ -1,5 +1,6 @@
 //! Keys, sessions and locks in a real etcd.
 
+mod acls;
 pub(crate) mod certificates;
 mod duplicate;
 mod ends;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use http::{Method, StatusCode};
 use serde_json::json;
-use tidings_agent_access::Level;
+use tidings_agent_access::{Level, Resource};
 use tidings_agent_runtime::log::Log;
 use tidings_agent_runtime::threads::bulk;
 use tidings_agent_runtime::{env, task};
@@ -44,6 +44,9 @@ async fn save(call: &Call<'_>, request: &Request) -> Result<Response, ApiError> 
     };
     // Without enforced ACLs, anyone can take a backup.
     let with_acls = call.caller.require_acl(Level::Write).is_ok();
+    if !is_stale || call.backend.replicated().is_none() {
+        confirm_manager(call, request).await?;
+    }
     let omits_acls = !with_acls
         && entries.snapshot().map_or_else(
             || entries.iter().any(|entry| entry.key == acl_keys::STATE),
@@ -76,6 +79,15 @@ async fn save(call: &Call<'_>, request: &Request) -> Result<Response, ApiError> 
     let response = Response::indexed(index, Body::Chunked(GZIP, Box::new(file))).buffered(bulk::BYTES).await;
     let warning = "the backup omits the store's ACLs, because they require a token with acl:write";
     Ok(if omits_acls { response.with(WARNING, warning) } else { response })
+}
+
+/// Fails if the client has lost `acl:write` since its request was authorized.
+async fn confirm_manager(call: &Call<'_>, request: &Request) -> Result<(), ApiError> {
+    if call.caller.may(Level::Write, Resource::Acl, "") && call.backend.has_token_changed(call.caller).await?
+    {
+        call.agent.gate.authenticate(request.credentials).await.require_acl(Level::Write)?;
+    }
+    Ok(())
 }
 
 /// The contents of a backup before compression. Each part comes with its number of keys.
@@ -120,6 +132,7 @@ enum Acls {
 async fn restore(call: &Call<'_>, request: &Request) -> Result<Response, ApiError> {
     let store = Arc::clone(call.backend);
     let file = call.agent.snapshots.upload.body(request).await?;
+    confirm_manager(call, request).await?;
     let is_forced = matches!(request.params.get("force"), Some("" | "true" | "1"));
     let acls = match request.params.get("skip-acls") {
         Some("" | "true" | "1") => Acls::Skip,
