@@ -97,14 +97,7 @@ impl<'a> Draft<'a> {
         if old.as_ref() == Some(&record) {
             return Ok(record);
         }
-        let (value, bytes_max, count_max) =
-            (written(&record), BYTES_MAX[kind as usize], COUNTS_MAX[kind as usize]);
-        ensure!(
-            value.len() <= bytes_max,
-            "Invalid {}: it has {} bytes; the limit is {bytes_max}",
-            kind.title(),
-            value.len()
-        );
+        let (value, count_max) = (encode_within_limit(&record)?, COUNTS_MAX[kind as usize]);
         if let Some(old) = &old {
             self.unlink(old).await?;
         } else {
@@ -186,6 +179,17 @@ impl<'a> Draft<'a> {
             Err(failed) => Err(invalid(&failed[0].failure)),
         }
     }
+}
+
+pub(crate) fn encode_within_limit<T: Record>(record: &T) -> Result<Bytes, Error> {
+    let (value, max) = (written(record), BYTES_MAX[T::KIND as usize]);
+    ensure!(
+        value.len() <= max,
+        "Invalid {}: it has {} bytes; the limit is {max}",
+        T::KIND.title(),
+        value.len()
+    );
+    Ok(value)
 }
 
 fn expires(record: &impl Record) -> bool {

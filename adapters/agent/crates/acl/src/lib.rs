@@ -6,6 +6,7 @@
 //! | `records`, `revision`, `draft` | their layout in the store, the list of recent changes, and transactions |
 //! | `service`, `route`, `call` | serves a request on the agent that serves the store |
 //! | `reads`, `tokens`, `writes`, `bootstrap`, `login` | the handlers |
+//! | `validate` | the checks of a write that need no store |
 //! | `jwt`, `binding` | verifies a JWT, and turns its claims into permissions |
 //! | `resolve`, `follow`, `compile` | how the other agents fill their caches, and keep them current |
 //! | `cleanup` | deletes expired tokens |
@@ -36,6 +37,7 @@ mod revision;
 mod route;
 mod service;
 mod tokens;
+pub mod validate;
 mod writes;
 
 pub use self::service::Acls;

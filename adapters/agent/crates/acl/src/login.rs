@@ -23,7 +23,7 @@ use crate::jwt::{Jwt, JwtError};
 use crate::model::{AuthMethod, BindingRule, Grants, Kind, Policy, Role, Token, format_time};
 use crate::records::Records;
 use crate::tokens::{new_token, retain_existing};
-use crate::writes::config_of;
+use crate::validate::config_of;
 
 /// Requests per second from one client, and from all of them.
 const CLIENT_RATE_MAX: u32 = 100;

@@ -12,7 +12,8 @@ use crate::model::{
 };
 use crate::records::Records;
 use crate::revision::Change;
-use crate::writes::{LIFETIME_MIN, Mode, require_uuid};
+use crate::validate::LIFETIME_MIN;
+use crate::writes::{Mode, require_uuid};
 
 const RESERVED_PREFIX: &str = "00000000-0000-0000-0000-0000000000";
 

@@ -1,24 +1,16 @@
 //! Validates and writes policies, roles, auth methods and binding rules.
 
-use std::time::Duration;
-
-use tidings_agent_access::{LIFETIME_MAX, TOKEN_POLICIES_MAX, deny_mistake};
-use tidings_agent_runtime::util::{duration, uuid};
+use tidings_agent_access::deny_mistake;
+use tidings_agent_runtime::util::uuid;
 use tidings_agent_web::response::Response;
 
-use crate::binding::{self, is_identity_name, is_name};
 use crate::call::Call;
-use crate::compile::parse_rules;
 use crate::draft::{Draft, Error, ensure, invalid, new_id};
-use crate::files;
-use crate::jwt::Config;
 use crate::model::{
     AuthMethod, BindingRule, GLOBAL_MANAGEMENT_ID, Grants, Kind, Link, Metadata, Policy, Record, Role, Source,
 };
 use crate::reads::encode;
-
-/// As in Consul. Clocks may differ by a good part of a shorter lifetime.
-pub(crate) const LIFETIME_MIN: Duration = Duration::from_secs(60);
+use crate::{files, validate};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Mode<'a> {
@@ -122,11 +114,7 @@ impl Call<'_> {
         record: &T,
     ) -> Result<(), Error> {
         let (title, name) = (T::KIND.title(), record.name().unwrap_or_default());
-        ensure!(!name.is_empty(), "Invalid {title}: no Name is set");
-        ensure!(
-            is_name(name.strip_prefix("builtin/").filter(|_| mode == Mode::Import).unwrap_or(name)),
-            "Invalid {title}: invalid Name. Only alphanumeric characters, '-' and '_' are allowed, and at most 256"
-        );
+        validate::name(record, mode == Mode::Import)?;
         let is_free = match draft.records.named::<T>(name).await? {
             // Consul has given the name to another object since the last import.
             Some(other) => {
@@ -143,28 +131,8 @@ impl Call<'_> {
     }
 
     pub(crate) async fn check_grants(&self, draft: &mut Draft<'_>, grants: &mut Grants) -> Result<(), Error> {
+        validate::grants(grants)?;
         let Grants { policies, roles, service_identities: services, node_identities: nodes } = grants;
-        for (what, count) in [
-            ("policies", policies.len()),
-            ("roles", roles.len()),
-            ("service identities", services.len()),
-            ("node identities", nodes.len()),
-        ] {
-            ensure!(
-                count <= TOKEN_POLICIES_MAX,
-                "too many {what} ({count}); the limit is {TOKEN_POLICIES_MAX}"
-            );
-        }
-        for name in services.iter().map(|it| &it.service_name).chain(nodes.iter().map(|it| &it.node_name)) {
-            ensure!(
-                is_identity_name(name),
-                "Identity {name:?} has an invalid name. Only lowercase alphanumeric characters, '-' and '_' are allowed"
-            );
-        }
-        ensure!(
-            nodes.iter().all(|it| !it.datacenter.is_empty()),
-            "Node identity is missing the datacenter field"
-        );
         // An identity for all datacenters sorts first, and absorbs the others.
         services.sort_by(|a, b| (&a.service_name, &a.datacenters).cmp(&(&b.service_name, &b.datacenters)));
         services.dedup_by(|next, kept| {
@@ -192,8 +160,7 @@ impl Call<'_> {
     }
 
     pub(crate) async fn put_policy(&self, mode: Mode<'_>, mut policy: Policy) -> Result<Response, Error> {
-        let rules = parse_rules(policy.rules.get_or_insert_default())
-            .map_err(|why| invalid(format_args!("Failed to parse ACL rules: {why}")))?;
+        let rules = validate::rules(policy.rules.get_or_insert_default())?;
         let mut draft = self.draft().await?;
         self.identify::<Policy>(&mut draft, mode, &mut policy.id, &mut policy.metadata).await?;
         ensure!(
@@ -233,22 +200,7 @@ impl Call<'_> {
             Some(_) => {}
             None => method.metadata.issuer = new_id()?,
         }
-        ensure!(
-            is_name(&method.name),
-            "Invalid Auth Method: invalid Name. Only alphanumeric characters, '-' and '_' are allowed"
-        );
-        ensure!(method.kind == "jwt", "Invalid Auth Method: Type should be one of: [jwt]");
-        ensure!(
-            ["", "local", "global"].contains(&&*method.token_locality),
-            "Invalid Auth Method: TokenLocality should be one of 'local' or 'global'"
-        );
-        ensure!(
-            method.max_token_ttl.is_empty()
-                || duration::parse(&method.max_token_ttl)
-                    .is_ok_and(|it| (LIFETIME_MIN..=LIFETIME_MAX).contains(&it)),
-            "Invalid Auth Method: MaxTokenTTL must be between one minute and ten years"
-        );
-        config_of(&method)?;
+        validate::auth_method(&method)?;
         self.save(draft, method).await
     }
 
@@ -271,8 +223,7 @@ impl Call<'_> {
         let method = method.ok_or_else(|| {
             invalid(format_args!("cannot find auth method with name {:?}", rule.auth_method))
         })?;
-        binding::validate(&rule, &config_of(&method)?)
-            .map_err(|why| invalid(format_args!("Invalid Binding Rule: {why}")))?;
+        validate::binding_rule(&rule, &method)?;
         rule.metadata.issuer = method.metadata.issuer;
         self.save(draft, rule).await
     }
@@ -295,9 +246,4 @@ impl Call<'_> {
         self.log("deleted", &record);
         Ok(Some(record))
     }
-}
-
-pub(crate) fn config_of(method: &AuthMethod) -> Result<Config, Error> {
-    Config::parse(method.config.clone().unwrap_or_default())
-        .map_err(|why| invalid(format_args!("Invalid Auth Method: {why}")))
 }

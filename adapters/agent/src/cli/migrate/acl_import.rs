@@ -1,6 +1,7 @@
 //! `migrate acls -store`: makes the imported ACLs in the store equal to Consul's, with the same IDs and secrets.
 //!
-//! A token that cannot be imported completely is deleted, because an earlier import of it may allow more.
+//! A token that cannot be imported completely is deleted, because an earlier import of it may allow more. The same
+//! goes for an auth method, because a login would lack the `deny` rules of whatever was skipped.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,9 +9,10 @@ use http::Method;
 use serde::Deserialize;
 use serde_json::json;
 use tidings_agent_acl::model::{
-    ANONYMOUS_ID, AuthMethod, BindingRule, GLOBAL_MANAGEMENT_ID, Grants, Object, Policy, Record, Role,
+    ANONYMOUS_ID, AuthMethod, BindingRule, GLOBAL_MANAGEMENT_ID, Grants, Kind, Object, Policy, Record, Role,
     Source, StoreStatus, Token,
 };
+use tidings_agent_acl::validate::{could_bind, import_problem};
 use tidings_agent_command::connection::web::{HttpFlags, part};
 use tidings_agent_command::terminal::{Failure, Terminal};
 
@@ -39,6 +41,7 @@ pub(super) struct Plan {
     rules: Vec<BindingRule>,
     tokens: Vec<Token>,
     problems: Vec<String>,
+    skipped: Vec<(Kind, String)>,
 }
 
 impl Plan {
@@ -58,7 +61,10 @@ impl Plan {
         for ConsulRole { link: Link { id, name }, description, links } in consul.list("acl/roles").await? {
             match links.for_store(datacenter, &mut plan.policies) {
                 Ok(grants) => plan.roles.push(Role { id, name, description, grants, ..Role::default() }),
-                Err(why) => plan.problems.push(format!("role {name:?}: {why}")),
+                Err(why) => {
+                    plan.problems.push(format!("role {name:?}: {why}"));
+                    plan.skipped.push((Kind::Role, name));
+                }
             }
         }
         for Link { name, .. } in consul.list("acl/auth-methods").await? {
@@ -134,17 +140,25 @@ impl Plan {
             secret,
             report,
             imported: [GLOBAL_MANAGEMENT_ID.to_owned()].into(),
+            skipped: self.skipped,
             counts: Vec::new(),
         };
         let policies = run.import(self.policies.into_values().collect(), Object::Policy, terminal).await?;
         let roles = run.import(self.roles, Object::Role, terminal).await?;
-        let methods = run.import(self.methods, Object::AuthMethod, terminal).await?;
-        let rules = run.import(self.rules, Object::BindingRule, terminal).await?;
+        let complete = self.methods.into_iter().filter(|it| run.check_bindings(it, &self.rules)).collect();
+        let mut methods = run.import(complete, Object::AuthMethod, terminal).await?;
+        let rules = run.import(self.rules.clone(), Object::BindingRule, terminal).await?;
+        // The store can also reject a valid rule, for example at its limit.
+        for rule in self.rules.iter().filter(|it| !rules.contains(&it.id.to_ascii_lowercase())) {
+            let method = rule.auth_method.to_ascii_lowercase();
+            methods.remove(&method);
+            run.imported.remove(&method);
+        }
         let tokens = run.import(self.tokens, Object::Token, terminal).await?;
-        // Tokens go first, so that none outlives a policy that restricts it.
+        // Tokens and auth methods go first, so that none outlives a policy that restricts it.
         run.delete_others::<Token>(tokens).await?;
-        run.delete_others::<BindingRule>(rules).await?;
         run.delete_others::<AuthMethod>(methods).await?;
+        run.delete_others::<BindingRule>(rules).await?;
         run.delete_others::<Role>(roles).await?;
         run.delete_others::<Policy>(policies).await?;
         let summary = format!(
@@ -165,6 +179,8 @@ struct Run<'a> {
     report: Report,
     /// The IDs that later objects may refer to.
     imported: BTreeSet<String>,
+    /// The names of the roles and policies that were not imported.
+    skipped: Vec<(Kind, String)>,
     counts: Vec<String>,
 }
 
@@ -173,6 +189,32 @@ fn label<T: Record>(record: &T) -> String {
 }
 
 impl Run<'_> {
+    /// Whether every login with this method would get all that it gets in Consul. Reports a problem if not.
+    fn check_bindings(&mut self, method: &AuthMethod, rules: &[BindingRule]) -> bool {
+        let problem_of = |rule: &BindingRule| {
+            let binds = |(kind, name): &&(Kind, String)| {
+                kind.singular() == rule.bind_type && could_bind(&rule.bind_name, name)
+            };
+            match self.skipped.iter().find(binds) {
+                Some((kind, name)) => {
+                    Some(format!("it can bind {} {name:?}, which was not imported", kind.singular()))
+                }
+                None => import_problem(&Object::BindingRule(rule.clone()), std::slice::from_ref(method)),
+            }
+        };
+        let mut own = rules.iter().filter(|it| it.auth_method.eq_ignore_ascii_case(&method.name));
+        let Some(problem) = own.find_map(problem_of) else { return true };
+        self.report.problems.push(format!("{}: {problem}", label(method)));
+        false
+    }
+
+    async fn existing<T: Record>(&self) -> Result<Vec<T>, ApiError> {
+        if self.is_new && self.is_dry_run {
+            return Ok(Vec::new());
+        }
+        self.tidings.list(&format!("acl/{}", T::KIND.plural())).await
+    }
+
     /// Returns the IDs of the objects that were accepted.
     async fn import<T: Record>(
         &mut self,
@@ -181,31 +223,34 @@ impl Run<'_> {
         terminal: &mut Terminal<'_>,
     ) -> Result<BTreeSet<String>, ApiError> {
         let (mut ids, mut progress) = (BTreeSet::new(), Progress::new("Importing ACLs", records.len()));
+        let has_names = matches!(T::KIND, Kind::Policy | Kind::Role);
+        let existing = if has_names { self.existing::<T>().await? } else { Vec::new() };
+        let created_here = existing.iter().filter(|it| it.metadata().source.is_none());
+        let taken = BTreeMap::from_iter(
+            created_here.filter_map(|it| Some((it.name()?.to_ascii_lowercase(), it.id()))),
+        );
         for mut record in records {
             progress.advance(1, terminal);
-            let (id, label, owner) =
-                (record.id().to_ascii_lowercase(), label(&record), record.owner().map(str::to_owned));
+            let (id, label) = (record.id().to_ascii_lowercase(), label(&record));
+            let [owner, name] = [record.owner(), record.name()].map(|it| it.map(str::to_ascii_lowercase));
             let links = record.grants_mut().into_iter().flat_map(|it| it.policies.iter().chain(&it.roles));
-            if let Some(missing) = links
+            let missing = links
                 .map(|it| &it.id)
                 .chain(&owner)
                 .find(|id| !self.imported.contains(&id.to_ascii_lowercase()))
-            {
-                self.report
-                    .problems
-                    .push(format!("{label}: it depends on {missing:?}, which was not imported"));
-                continue;
-            }
-            match if self.is_dry_run {
-                Ok(())
+                .cloned();
+            let problem = if let Some(missing) = missing {
+                Some(format!("it depends on {missing:?}, which was not imported"))
+            } else if name.as_ref().and_then(|name| taken.get(name)).is_some_and(|other| *other != id) {
+                Some("one with this name already exists, and was created in Tidings".to_owned())
             } else {
-                self.tidings.put("acl/import", json!(wrap(record))).await
-            } {
-                Ok(()) => _ = ids.insert(id),
-                Err(error) if error.status == Some(http::StatusCode::BAD_REQUEST) => {
-                    self.report.problems.push(format!("{label}: {error}"))
-                }
-                Err(error) => return Err(error),
+                self.write(wrap(record)).await?
+            };
+            if let Some(problem) = problem {
+                self.report.problems.push(format!("{label}: {problem}"));
+                self.skipped.extend(name.map(|name| (T::KIND, name)));
+            } else {
+                ids.insert(id);
             }
         }
         self.counts.push(format!("{}: {}", T::KIND.plural(), ids.len()));
@@ -213,12 +258,20 @@ impl Run<'_> {
         Ok(ids)
     }
 
+    /// Returns why the store rejects the object, if it does.
+    async fn write(&self, object: Object) -> Result<Option<String>, ApiError> {
+        let problem = import_problem(&object, &[]);
+        if problem.is_some() || self.is_dry_run {
+            return Ok(problem);
+        }
+        match self.tidings.put("acl/import", json!(object)).await {
+            Err(error) if error.status == Some(http::StatusCode::BAD_REQUEST) => Ok(Some(error.to_string())),
+            result => result.map(|()| None),
+        }
+    }
+
     async fn delete_others<T: Record>(&mut self, kept: BTreeSet<String>) -> Result<(), ApiError> {
-        let all = if self.is_new && self.is_dry_run {
-            Vec::new()
-        } else {
-            self.tidings.list::<T>(&format!("acl/{}", T::KIND.plural())).await?
-        };
+        let all = self.existing::<T>().await?;
         for record in all.iter().filter(|it| !kept.contains(&it.id().to_ascii_lowercase())) {
             let (label, path) = (label(record), format!("acl/{}/{}", T::KIND.singular(), part(record.id())));
             match (record.metadata().source, record.as_token()) {
