@@ -56,6 +56,8 @@ pub struct AccessConfig {
     pub initial_management_token: Option<String>,
     #[doc(hidden)]
     pub persists_tokens: bool,
+    /// Some block sets `api`, to either value.
+    sets_api: bool,
     /// The names of the tokens that have expired, each with its file and line.
     expired: Vec<(String, String)>,
     /// Warnings about `deny` rules that probably miss their target.
@@ -88,6 +90,8 @@ impl AccessConfig {
         for source in &sources {
             source.read(&mut enforce, &mut options, &mut stanzas)?;
         }
+        let mut keys = sources.iter().filter_map(|it| entries(&it.block.value)).flatten();
+        config.sets_api = keys.any(|(key, _)| key == "api");
         let mut tokens = Tokens::new(options);
         tokens.enforce = enforce;
         add_http_token(&mut tokens, &settings.http_token)?;
@@ -200,7 +204,7 @@ impl AccessConfig {
     /// stand in the way, as it does not at a start.
     ///
     /// # Errors
-    /// It would turn access control off, or brings a token that has already expired.
+    /// It would turn access control off, omits `api` while the API is on, or brings a token that has already expired.
     #[doc(hidden)]
     pub fn check_reload(&self, in_force: Option<&Tokens>) -> Result<(), ConfigError> {
         let Some(tokens) = &self.tokens else {
@@ -210,6 +214,11 @@ impl AccessConfig {
             let error = ConfigError::Setting { key: "access", reason: reason.to_owned() };
             return if in_force.is_some() { Err(error) } else { Ok(()) };
         };
+        if !self.sets_api && in_force.is_some_and(|it| it.options().has_api) {
+            let reason = "the new 'access' blocks would turn off the ACL API, and with it all tokens in the store. Add \
+                api = true to keep it on, or api = false to turn it off";
+            return Err(ConfigError::Setting { key: "access", reason: reason.to_owned() });
+        }
         let expiry = |tokens: &Tokens, name: &str| tokens.by_name.get(name).map(|token| token.spec.expires);
         let is_new = |name: &str| in_force.and_then(|before| expiry(before, name)) != expiry(tokens, name);
         match self.expired.iter().find(|(name, _)| is_new(name)) {

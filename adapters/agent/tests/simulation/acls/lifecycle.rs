@@ -197,3 +197,14 @@ fn invalid_writes_get_clear_errors() {
     );
     assert_eq!(world.token_records(), 4);
 }
+
+#[test]
+fn a_reload_turns_the_api_off_only_on_request() {
+    let mut world = cluster(json!({}));
+    for (access, expected) in [(json!({}), [500, 200]), (json!({"api": false}), [200, 403])] {
+        world.hosts[B].config["access"] = access;
+        world.write_config(B);
+        let reload = world.put(B, &format!("/v1/agent/reload?token={ROOT}"), "");
+        assert_eq!([reload.status, world.status_for(B, ROOT)], expected);
+    }
+}

@@ -142,7 +142,7 @@ impl World {
     }
 
     /// Returns the flags that name the files.
-    fn write_config(&self, index: usize) -> Vec<String> {
+    pub(crate) fn write_config(&self, index: usize) -> Vec<String> {
         let seeds: Vec<_> =
             self.all().into_iter().filter(|it| *it != index).map(|it| self.address(it)).collect();
         let (bind, host) = (self.address(index), &self.hosts[index]);

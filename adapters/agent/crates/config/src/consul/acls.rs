@@ -59,6 +59,11 @@ impl Translator<'_> {
         if self.overlay.has("access") {
             // The token may have been revoked long ago. If not, it was imported with the others.
             self.mark_unused(&MANAGEMENT_TOKEN);
+            if self.overlay_option("api").is_none() {
+                let text = "the overlay's 'access' block turns off the ACL API, so tokens in the store do not work on \
+                    this agent. Add api = true to the block, or api = false to confirm this";
+                self.warnings.push(text.to_owned());
+            }
             if policies != [Some("deny"); 2] && self.overlay_option("default_policy").is_none() {
                 let text =
                     "Consul's default ACL policy is \"allow\", but Tidings denies whatever no rule allows";
