@@ -36,7 +36,7 @@ pub struct Style {
 /// A response, and what is to be dropped when it has been sent.
 pub(super) type Sent = (http::Response<Outgoing>, Option<oneshot::Sender<()>>);
 
-/// Reads a request and encodes its response. `None`: the client hung up during a blocking query.
+/// Reads a request and encodes its response. `None`: the client hung up, and the request was dropped.
 pub(super) async fn respond<A: Api>(
     api: &A,
     admitted: &Admitted,
@@ -90,7 +90,7 @@ pub(super) async fn respond<A: Api>(
             tokio::select! {
                 biased;
                 answer = api.answer(request) => answer,
-                () = stream.hung_up(), if is_blocking => return None,
+                () = stream.hung_up(), if is_blocking || api.issues_secret(head.uri.path()) => return None,
             }
         }
         Err(refusal) => refusal,

@@ -127,6 +127,11 @@ pub trait Api: Send + Sync + 'static {
         false
     }
 
+    /// Whether a request to this path creates a secret that only its response reveals. It is dropped if its client leaves.
+    fn issues_secret(&self, _path: &str) -> bool {
+        false
+    }
+
     /// Counts a response.
     fn on_served(&self, _served: &Served<'_>) {}
 

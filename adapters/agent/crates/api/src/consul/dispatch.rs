@@ -123,6 +123,10 @@ impl Api for ConsulApi {
         matches!(path, "/v1/agent/reload" | "/v1/control/reload")
     }
 
+    fn issues_secret(&self, path: &str) -> bool {
+        matches!(path, "/v1/acl/bootstrap" | "/v1/acl/login")
+    }
+
     fn is_finite(&self, path: &str) -> bool {
         path == "/v1/control/query"
     }
