@@ -110,6 +110,16 @@ impl Arguments {
         image.config_dir = or_default("CONSUL_CONFIG_DIR", IMAGE_CONFIG).map(PathBuf::from);
     }
 
+    /// The files and directories that a translation reads.
+    pub(crate) fn sources(&self) -> impl Iterator<Item = &PathBuf> {
+        self.paths.iter().chain(&self.overlays).chain(&self.image.config_dir)
+    }
+
+    /// Whether every file in a directory is read, whatever its name.
+    pub(crate) const fn reads_any_name(&self) -> bool {
+        self.format.is_some()
+    }
+
     pub(crate) fn has_overlay(&self) -> bool {
         !self.overlays.is_empty()
     }

@@ -216,7 +216,9 @@ impl Input {
         if text.trim().is_empty() {
             self.located.file_warnings.push(sources::empty_file_warning(path));
         }
-        let has_consul_keys = values.0.keys().any(|key| self.located.slot(key).is_none());
+        // Up to 0.5.0, only Consul had `auto_reload_config`, so such a file must still be translated.
+        let has_consul_keys =
+            values.0.keys().any(|key| key == "auto_reload_config" || self.located.slot(key).is_none());
         for key in ["services", "service", "checks", "check"] {
             let Some(blocks) = values.0.remove(key) else { continue };
             let all = &mut self.located.definitions;

@@ -55,7 +55,7 @@ const ROWS: &[(&str, Type, Effect)] = &[
       enable_script_checks=enable-script-checks enable_local_script_checks=enable-local-script-checks \
       discard_check_output disable_coordinates encrypt_verify_incoming encrypt_verify_outgoing translate_wan_addrs \
       dns_config.only_passing dns_config.disable_compression dns_config.enable_truncate \
-      dns_config.enable_additional_node_meta_txt", Bool, Same),
+      dns_config.enable_additional_node_meta_txt auto_reload_config=auto-reload-config", Bool, Same),
     ("check_output_max_size=check_output_max_size limits.http_max_conns_per_client dns_config.udp_answer_limit \
       dns_config.a_record_limit dns_config.soa.refresh dns_config.soa.retry dns_config.soa.expire \
       dns_config.soa.min_ttl log_rotate_bytes=log-rotate-bytes log_rotate_max_files=log-rotate-max-files", Int, Same),
@@ -130,7 +130,6 @@ const ROWS: &[(&str, Type, Effect)] = &[
       ports.grpc_tls=grpc-tls-port ports.proxy_* ports.sidecar_* ports.expose_* addresses.grpc* tls.grpc", Any, NO_MESH),
     ("primary_datacenter primary_gateways=primary-gateway primary_gateways_interval", Any,
         Unused("there is no primary datacenter. To connect datacenters, set `wan_bind` on their gateways")),
-    ("auto_reload_config=auto-reload-config", Bool, Unused("apply changes with `tidings reload` or SIGHUP")),
     ("acl.tokens.agent acl.tokens.replication acl.tokens.config_file_service_registration \
       acl.tokens.managed_service_provider acl.policy_ttl acl.role_ttl acl.token_ttl acl.disabled_ttl \
       acl.enable_token_replication acl.msp_disable_bootstrap acl_agent_token acl_replication_token acl_ttl \

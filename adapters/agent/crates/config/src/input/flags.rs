@@ -2,6 +2,7 @@
 
 mod consul;
 mod usage;
+pub(crate) mod watched;
 
 use std::path::PathBuf;
 

@@ -54,6 +54,8 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
             flag("cluster-name", "name");
         "data_dir" => Text(data_dir), "Directory for persistent data", flag("data-dir", "dir");
         "pid_file" => Text(pid_file), "File that holds the agent's process ID while it runs", flag("pid-file", "file");
+        "auto_reload_config" => Bool(auto_reload_config),
+            "[Reload](../docs/process.md#reloading) when a configuration file or certificate changes", reloadable();
         "dev" => Bool(dev),
             "Run in development mode, which listens on loopback, enables HTTP and DNS, and writes nothing to disk",
             flag("dev", "");

@@ -167,6 +167,8 @@ pub struct Settings {
     pub store_heartbeat: Duration,
     /// The former node name of this replica, if the operator asserts that no other copy of it will run. Empty: none.
     pub store_renamed_from: String,
+    /// Reloads when a configuration file or certificate changes.
+    pub auto_reload_config: bool,
     /// The size in bytes above which this agent's store rejects growth. Zero: only its disk limits it.
     pub store_quota: i64,
     /// Settings for etcd that the URL in `store` does not contain.

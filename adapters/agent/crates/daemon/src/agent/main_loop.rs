@@ -5,10 +5,13 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::time::Duration;
 
-use tidings_agent_config::{AgentConfig, Flags, RegistryConfig, ReloadableConfig, Settings, StoreConfig};
+use tidings_agent_config::{
+    AgentConfig, Flags, RegistryConfig, ReloadableConfig, Settings, StoreConfig, WatchedFiles,
+};
 use tidings_agent_runtime::log::{Console, Format, Level, Log};
 use tidings_agent_runtime::task;
 
+use super::auto_reload::AutoReload;
 use super::signals::{self, AgentSignal, Signals};
 use super::{Agent, telemetry};
 use crate::joining::{mdns, retry};
@@ -91,6 +94,7 @@ impl MainLoop<'_> {
         let telemetry = telemetry::send(agent, self.config);
         let discovery = mdns::discover(agent.control(), self.config);
         tokio::pin!(retried, telemetry, discovery);
+        let mut auto_reload = AutoReload::new(WatchedFiles::new(self.flags, &self.settings));
         let mut reloads = agent.reloads.lock().await;
         loop {
             let signal = task::select! {
@@ -103,7 +107,11 @@ impl MainLoop<'_> {
                 }
                 Some(reply) = reloads.recv() => {
                     // The client may have disconnected.
-                    let _ = reply.send(self.reload(agent).await.map_err(|error| error.to_string()));
+                    let _ = reply.send(self.reload(agent, &mut auto_reload).await.map_err(|it| it.to_string()));
+                    continue;
+                }
+                () = auto_reload.due() => {
+                    let _ = self.reload(agent, &mut auto_reload).await;
                     continue;
                 }
                 () = agent.name_lost() => {
@@ -124,7 +132,7 @@ impl MainLoop<'_> {
                 AgentSignal::Metrics => self.outputs.errors.plain(agent.metrics().await.trim_end()),
                 AgentSignal::Reload => {
                     self.outputs.out.headline("Caught signal: hangup");
-                    let _ = self.reload(agent).await;
+                    let _ = self.reload(agent, &mut auto_reload).await;
                 }
                 AgentSignal::Interrupt | AgentSignal::Terminate => {
                     return self.exit_on(signal, agent, signals).await;

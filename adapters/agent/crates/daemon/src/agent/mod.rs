@@ -5,6 +5,7 @@
 //! | `parts` | builds, reloads and closes the HTTP, REST and DNS servers, the store and the health checks |
 //! | `main_loop`, `signals` | signals and the exit status |
 //! | `reload`, `protections` | applies a changed configuration, or fails if a protection would be left out |
+//! | `auto_reload` | notices changed files |
 //! | `listeners` | changes the addresses of the HTTP and DNS servers at a reload |
 //! | `event_dispatch` | delivers the node's events to the log, event handlers and streams |
 //! | `config_services` | registers the services and checks of configuration files |
@@ -12,6 +13,7 @@
 //! | `metrics`, `telemetry` | collects metrics, and sends them to statsd and statsite |
 
 mod access;
+mod auto_reload;
 pub(crate) mod config_services;
 pub(crate) mod error;
 mod event_dispatch;

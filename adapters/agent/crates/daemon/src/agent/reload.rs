@@ -10,6 +10,7 @@ use tidings_agent_api::control_api::revision;
 use tidings_agent_catalog::pairs;
 use tidings_agent_config::{
     ConfigError, EncryptionConfig, Flags, RegistryConfig, ReloadableConfig, Settings, StoreConfig,
+    WatchedFiles,
 };
 use tidings_agent_runtime::log::Console;
 use tidings_agent_runtime::util::mutex::lock;
@@ -18,6 +19,7 @@ use tidings_core::Command;
 use tidings_core::registry::command::RegistryCommand;
 use tidings_core::registry::node::NodeInfo;
 
+use super::auto_reload::AutoReload;
 use super::error::ReloadError;
 use super::listeners::ListenerChange;
 use super::main_loop::MainLoop;
@@ -39,7 +41,11 @@ impl MainLoop<'_> {
     ///
     /// # Errors
     /// The configuration is invalid, or has a protection that needs a restart. Nothing has changed.
-    pub(super) async fn reload(&mut self, agent: &Agent) -> Result<(), ReloadError> {
+    pub(super) async fn reload(
+        &mut self,
+        agent: &Agent,
+        auto_reload: &mut AutoReload,
+    ) -> Result<(), ReloadError> {
         self.outputs.out.headline("Reloading configuration...");
         let advertised = self.config.core.advertise.ip();
         let answered_dns = self.served.answers_dns_at(advertised);
@@ -51,7 +57,9 @@ impl MainLoop<'_> {
                 self.outputs.errors.plain(&hint);
             }
             self.outputs.out.error("Failed to reload configs");
+            auto_reload.on_failure();
         })?;
+        auto_reload.on_reload(WatchedFiles::new(self.flags, &settings));
         let mut unapplied = Unapplied { needs_restart, ..Unapplied::default() };
         if live.encryption != self.live.encryption
             && !encrypt(agent, &self.live.encryption, &live.encryption, &mut unapplied).await

@@ -1,0 +1,51 @@
+//! Decides when `auto_reload_config` reloads. It polls, because change notifications miss a symbolic link that is swapped
+//! further up a path, as in a Kubernetes volume.
+
+use std::time::Duration;
+
+use tidings_agent_config::WatchedFiles;
+use tidings_agent_runtime::env;
+use tokio::time::{Instant, sleep};
+
+/// Files must stay the same for this long, so that a certificate and its key are usually read together.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// A failed reload can succeed without a change to a watched file, for example once a certificate becomes valid.
+const RETRY_PAUSE: Duration = Duration::from_secs(60);
+
+pub(super) struct AutoReload {
+    files: Option<WatchedFiles>,
+    /// The fingerprint at the start, or before the last automatic reload.
+    loaded: Option<u64>,
+    failed_at: Option<Instant>,
+}
+
+impl AutoReload {
+    pub(super) fn new(files: Option<WatchedFiles>) -> AutoReload {
+        AutoReload { loaded: files.as_ref().map(WatchedFiles::fingerprint), files, failed_at: None }
+    }
+
+    pub(super) fn on_reload(&mut self, files: Option<WatchedFiles>) {
+        (self.files, self.failed_at) = (files, None);
+    }
+
+    pub(super) fn on_failure(&mut self) {
+        self.failed_at = Some(Instant::now());
+    }
+
+    /// Waits until a reload is due.
+    pub(super) async fn due(&mut self) {
+        let Some(files) = &self.files else { return std::future::pending().await };
+        let mut previous = None;
+        loop {
+            let files = files.clone();
+            let current = env::spawn_blocking(move || files.fingerprint()).await.ok();
+            let is_retry_due = self.failed_at.is_some_and(|at| at.elapsed() >= RETRY_PAUSE);
+            if current == previous && (current != self.loaded || is_retry_due) {
+                self.loaded = current;
+                return;
+            }
+            previous = current;
+            sleep(INTERVAL).await;
+        }
+    }
+}
