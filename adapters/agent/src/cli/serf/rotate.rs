@@ -284,6 +284,9 @@ struct Report {
     error: String,
     key: String,
     members: usize,
+    /// Members that have left, and so lack the new key. A host that is rebooting is among them.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    left: BTreeSet<String>,
     /// An earlier rotation was finished.
     resumed: bool,
     /// Members that confirmed the change, but do not report their primary key.
@@ -307,6 +310,13 @@ pub(crate) async fn run(
     let mut print = |line: String| if format == Format::Text { terminal.line(line) } else { Ok(()) };
     let halt = rotate(&cluster, given, &mut report, &mut print).await?.err();
     report.error = halt.as_ref().map(RotationError::to_string).unwrap_or_default();
+    if !report.left.is_empty() {
+        terminal.warn(format_args!(
+            "these members have left, and cannot rejoin with the old key: {}. To bring one back, for example after a \
+             reboot, stop its agent, copy the keyring file from a running host or set the new key, and start it",
+            EscapedText(&Vec::from_iter(report.left.iter().map(String::as_str)).join(", "))
+        ));
+    }
     match (format, halt) {
         (Format::Json, halt) => {
             Ok(format.print(terminal, &report, String::new)?.max(u8::from(halt.is_some())))
@@ -361,6 +371,8 @@ async fn rotate(
             if !failed.is_empty() {
                 return Ok(Err(RotationError::Failed(failed)));
             }
+            report.left = or_halt!(cluster.with_status("left").await);
+            report.left.extend(or_halt!(cluster.with_status("leaving").await));
         }
         or_halt!(cluster.carry_out(&step, &key).await);
         rotation.confirmed |= step == Step::Use;
