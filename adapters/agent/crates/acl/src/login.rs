@@ -79,7 +79,11 @@ impl From<JwtError> for Error {
 }
 
 impl Call<'_> {
-    pub(crate) async fn login(&self, Login { method: name, jwt, meta }: Login) -> Result<Response, Error> {
+    pub(crate) async fn login(
+        &self,
+        Login { method: name, jwt, meta }: Login,
+        request: &Request,
+    ) -> Result<Response, Error> {
         let meta = if meta.is_empty() { String::new() } else { format!(": {}", serde_json::json!(meta)) };
         ensure!(meta.len() <= META_BYTES_MAX, "Meta exceeds the limit of {META_BYTES_MAX} bytes");
         let method =
@@ -119,7 +123,17 @@ impl Call<'_> {
             ..new_token(format!("token created via login{meta}"), grants)?
         };
         token.metadata.issuer = method.metadata.issuer;
-        self.save(draft, token).await
+        let id = token.id.clone();
+        let response = self.save(draft, token).await?;
+        let from =
+            request.credentials.from.map(|it| format!(" from {}", it.to_canonical())).unwrap_or_default();
+        let node = request.forwarded_by.as_deref().unwrap_or(self.agent.name());
+        let subject = String::from_iter(claims.subject.chars().take(256));
+        self.agent.log.info(
+            "access",
+            format_args!("Login with auth method {name:?} by {subject:?}{from} at node {node:?}: token {id}"),
+        );
+        Ok(response)
     }
 
     pub(crate) async fn logout(&self) -> Result<(), Error> {

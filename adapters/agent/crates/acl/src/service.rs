@@ -266,7 +266,7 @@ async fn import(call: &Call<'_>, body: &[u8]) -> Result<Response, Error> {
 async fn handle(
     call: &Call<'_>,
     route: Route<'_>,
-    Request { body, params, .. }: &Request,
+    request @ Request { body, params, .. }: &Request,
 ) -> Result<Response, Error> {
     let done = || Response::json(true.into());
     match route {
@@ -288,7 +288,7 @@ async fn handle(
         Route::Delete(Kind::AuthMethod, id) => call.delete::<AuthMethod>(id).await.map(|_| done()),
         Route::Delete(Kind::BindingRule, id) => call.delete::<BindingRule>(id).await.map(|_| done()),
         Route::Bootstrap => boxed(call.bootstrap(input::only_text(body, &["BootstrapSecret"])?)).await,
-        Route::Login => boxed(call.login(input::login(body)?)).await,
+        Route::Login => boxed(call.login(input::login(body)?, request)).await,
         Route::Logout => call.logout().await.map(|()| done()),
         Route::Status => Ok(Response::written(written(&StoreStatus {
             allows_bootstrap: call.allows_bootstrap().await?,

@@ -45,6 +45,9 @@ pub(crate) enum JwtError {
 pub(crate) struct Claims {
     pub(crate) value: BTreeMap<String, String>,
     pub(crate) list: BTreeMap<String, Vec<String>>,
+    /// The claim `sub`, for the log.
+    #[serde(skip)]
+    pub(crate) subject: String,
 }
 
 /// A JWT with an acceptable header. Nothing has been verified.
@@ -123,7 +126,8 @@ pub(crate) fn check_claims(claims: &Value, config: &Config) -> Result<Claims, Jw
         Value::Bool(_) | Value::Number(_) => Ok(value.to_string()),
         _ => Err(JwtError::Type(claim.clone())),
     };
-    let mut mapped = Claims::default();
+    let mut mapped =
+        Claims { subject: claims["sub"].as_str().unwrap_or_default().to_owned(), ..Claims::default() };
     for (claim, name) in &config.values {
         if let Some(value) = find(claim) {
             mapped.value.insert(name.clone(), text(claim, value)?);
