@@ -3,18 +3,22 @@
 //! Requests only queue the hashes that they miss. One task takes them in batches, asks the store, and applies each
 //! response together with the changes since the previous one. An old response therefore cannot undo a revocation.
 
+mod token;
+
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use chrono::{DateTime, Utc};
+use tidings_agent_runtime::env;
 use tidings_agent_runtime::util::mutex::lock;
 use tokio::sync::{Notify, watch};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
-use super::rights::Rights;
+pub use self::token::CachedToken;
+use super::scope::Scope;
 use super::secret::Hash;
-use super::tokens::{Token, TokenSpec};
 
 /// Tokens that requests are using do not count.
 const TOKENS_MAX: usize = 32_768;
@@ -28,63 +32,6 @@ pub const BATCH_MAX: usize = 64;
 const WAIT: Duration = Duration::from_secs(7);
 /// The same during a known outage, in case that has just ended.
 const OUTAGE_WAIT: Duration = Duration::from_secs(1);
-/// Above the numbers that tokens in files have.
-const FIRST_RIGHTS_NUMBER: usize = 1 << 16;
-
-/// One version of a token that is not defined in files.
-pub struct CachedToken {
-    pub(super) token: Arc<Token>,
-    /// The accessor ID.
-    pub id: String,
-    /// The IDs of its policies, roles and auth method.
-    sources: Vec<String>,
-    /// No other member can have made it up.
-    pub(super) is_verified: bool,
-    is_replaced: AtomicBool,
-    replaced: Notify,
-}
-
-impl CachedToken {
-    /// Tokens may have the same `number` only if they have the same rights.
-    pub fn new(
-        id: String,
-        spec: TokenSpec,
-        (rights, number): (Arc<Rights>, usize),
-        sources: Vec<String>,
-        is_verified: bool,
-    ) -> Self {
-        let token = Arc::new(Token { spec, rights, rights_number: FIRST_RIGHTS_NUMBER + number });
-        CachedToken {
-            token,
-            id,
-            sources,
-            is_verified,
-            is_replaced: AtomicBool::new(false),
-            replaced: Notify::new(),
-        }
-    }
-
-    fn equals(&self, other: &CachedToken) -> bool {
-        (&self.token.spec, self.token.rights_number, &self.sources, self.is_verified)
-            == (&other.token.spec, other.token.rights_number, &other.sources, other.is_verified)
-    }
-
-    pub(super) fn mark_replaced(&self) {
-        self.is_replaced.store(true, Ordering::SeqCst);
-        self.replaced.notify_waiters();
-    }
-
-    pub(super) fn is_replaced(&self) -> bool {
-        self.is_replaced.load(Ordering::SeqCst)
-    }
-
-    pub(super) async fn replaced(&self) {
-        let notified = self.replaced.notified();
-        if !self.is_replaced() {
-            notified.await;
-        }
-    }
-}
 
 /// Why a client has no token.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -97,6 +44,8 @@ pub enum Missing {
 /// What one response of the store means for the cache.
 #[derive(Default)]
 pub struct Update {
+    /// That of its tokens. Only a leader gives the full scope.
+    pub scope: Scope,
     /// The store's index of the latest change.
     pub index: u64,
     /// The list of changes is incomplete.
@@ -116,10 +65,36 @@ pub struct Batch {
     _waiters: Vec<watch::Sender<()>>,
 }
 
+/// Tells whether a saved copy of the cache is outdated.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub struct Version {
+    /// Counts the tokens that were added or removed.
+    pub changes: u64,
+    /// Counts the tokens that were removed, or found to be unknown.
+    pub rejections: u64,
+}
+
+/// What survives a restart.
+pub struct Contents {
+    /// Those in use come first, and then the most recently used.
+    pub tokens: Vec<(Hash, Arc<CachedToken>)>,
+    /// The IDs of revoked tokens that a replica may still have.
+    pub revoked: Vec<String>,
+    pub confirmed_at: Option<DateTime<Utc>>,
+}
+
+struct Outage {
+    reason: String,
+    since: Instant,
+    /// The last request to the store was cut short, so clients keep waiting for a leader.
+    is_retrying: bool,
+}
+
 #[derive(Default)]
 pub struct TokenCache {
     state: Mutex<State>,
     work: Notify,
+    version: watch::Sender<Version>,
 }
 
 #[derive(Default)]
@@ -134,13 +109,20 @@ struct State {
     suspects: BTreeSet<(bool, Hash)>,
     /// The tokens that were revoked since the current batch was sent.
     revoked: BTreeSet<String>,
+    /// Those that were revoked earlier, but after the last response of a leader.
+    revoked_earlier: BTreeSet<String>,
     /// The number of tokens in use at the last eviction.
     in_use: usize,
     /// Counts lookups.
     clock: u64,
     index: u64,
-    /// Why the last batch failed, if it did.
-    outage: Option<String>,
+    /// Set if no leader responded to the last batch.
+    outage: Option<Outage>,
+    /// Saved tokens count only once the store has failed to respond.
+    has_had_outage: bool,
+    /// When a leader last responded. Before that, when the agent first asked.
+    confirmed_at: Option<DateTime<Utc>>,
+    version: Version,
 }
 
 struct Entry {
@@ -155,9 +137,10 @@ impl Entry {
 }
 
 impl TokenCache {
-    pub fn get(&self, hash: Hash) -> Result<Arc<CachedToken>, Missing> {
+    pub fn get(&self, hash: Hash, scope: Scope) -> Result<Arc<CachedToken>, Missing> {
         let state = &mut *lock(&self.state);
-        if let Some(entry) = state.entries.get_mut(&hash) {
+        let scope = state.required(scope);
+        if let Some(entry) = state.entries.get_mut(&hash).filter(|it| it.token.scope >= scope) {
             state.clock += 1;
             entry.last_used = state.clock;
             return Ok(Arc::clone(&entry.token));
@@ -165,17 +148,33 @@ impl TokenCache {
         Err(state.missing.get(&hash).cloned().unwrap_or_else(|| {
             let busy =
                 "the store has not responded yet, or too many new tokens are waiting for it; try again";
-            Missing::Unavailable(state.outage.as_deref().unwrap_or(busy).to_owned())
+            Missing::Unavailable(state.outage.as_ref().map_or(busy, |it| &it.reason).to_owned())
         }))
     }
 
     /// Whether a request should wait for the store before it uses this token.
-    pub fn needs_fetch(&self, hash: Hash) -> bool {
+    pub fn needs_fetch(&self, hash: Hash, scope: Scope) -> bool {
         let state = lock(&self.state);
-        match state.entries.contains_key(&hash) {
-            true => state.outage.is_none() && state.is_suspect(hash),
-            false => !state.missing.contains_key(&hash),
+        match state.entries.get(&hash) {
+            Some(entry) => {
+                entry.token.scope < state.required(scope) || state.outage.is_none() && state.is_suspect(hash)
+            }
+            None => !state.missing.contains_key(&hash),
         }
+    }
+
+    /// Whether a cached token may have changed.
+    pub fn is_suspect(&self, hash: Hash) -> bool {
+        lock(&self.state).is_suspect(hash)
+    }
+
+    pub fn has_outage(&self) -> bool {
+        lock(&self.state).outage.is_some()
+    }
+
+    /// The time since a leader last confirmed the cached tokens.
+    pub fn age(&self) -> Duration {
+        lock(&self.state).confirmed_at.and_then(|at| (env::now() - at).to_std().ok()).unwrap_or_default()
     }
 
     /// The store's index of the latest change that has been applied.
@@ -196,6 +195,22 @@ impl TokenCache {
         }
     }
 
+    /// Waits until the store has decided about a token for this scope, or has failed to.
+    pub(super) async fn load(&self, hash: Hash, scope: Scope) {
+        let Some((mut done, time)) = self.enqueue(hash) else { return };
+        let wait = async {
+            loop {
+                let _ = done.changed().await;
+                let is_retrying = lock(&self.state).outage.as_ref().is_some_and(|it| it.is_retrying);
+                match (is_retrying && self.needs_fetch(hash, scope)).then(|| self.enqueue(hash)).flatten() {
+                    Some((next, _)) => done = next,
+                    None => return,
+                }
+            }
+        };
+        let _ = timeout(time, wait).await;
+    }
+
     fn enqueue(&self, hash: Hash) -> Option<(watch::Receiver<()>, Duration)> {
         let mut state = lock(&self.state);
         if !state.waiters.contains_key(&hash) {
@@ -208,7 +223,9 @@ impl TokenCache {
             }
         }
         self.wake();
-        let time = if state.outage.is_some() { OUTAGE_WAIT } else { WAIT };
+        let is_lasting =
+            state.outage.as_ref().is_some_and(|it| !it.is_retrying || it.since.elapsed() >= WAIT);
+        let time = if is_lasting { OUTAGE_WAIT } else { WAIT };
         Some((state.waiters.entry(hash).or_insert_with(|| watch::channel(()).0).subscribe(), time))
     }
 
@@ -219,6 +236,8 @@ impl TokenCache {
         if let Some(hash) = state.by_id.get(id).copied() {
             state.remove(hash);
         }
+        state.count_removal();
+        self.version.send_replace(state.version);
         self.wake();
     }
 
@@ -238,7 +257,7 @@ impl TokenCache {
     /// Starts a batch with `hashes`. Half of it is reserved for cached tokens, so unknown secrets cannot delay revocation.
     pub fn next_batch(&self, mut hashes: Vec<Hash>) -> Batch {
         let state = &mut *lock(&self.state);
-        state.revoked.clear();
+        state.revoked_earlier.append(&mut state.revoked);
         let room = BATCH_MAX - hashes.len();
         let count = state.queue.len().min(room - state.suspects.len().min(room / 2));
         let queued = Vec::from_iter(state.queue.drain(..count));
@@ -251,7 +270,12 @@ impl TokenCache {
 
     pub fn apply(&self, update: Update) {
         let state = &mut *lock(&self.state);
-        (state.index, state.outage) = (update.index, None);
+        let is_from_leader = update.scope == Scope::Full;
+        state.index = update.index;
+        if is_from_leader {
+            (state.outage, state.confirmed_at) = (None, Some(env::now()));
+            state.revoked_earlier.clear();
+        }
         if update.may_affect_all || update.has_new_secrets {
             state.missing.clear();
         } else if !update.changed_tokens.is_empty() || !update.changed_sources.is_empty() {
@@ -261,7 +285,7 @@ impl TokenCache {
             if let Some(hash) = state.by_id.get(id).copied() {
                 state.remove(hash);
                 // Otherwise a new token may have the same secret.
-                if !update.has_new_secrets {
+                if is_from_leader && !update.has_new_secrets {
                     state.insert(hash, Err(Missing::Unknown));
                 }
             }
@@ -276,40 +300,104 @@ impl TokenCache {
             state.suspects.extend(affected.map(|(hash, entry)| (entry.is_idle(), *hash)));
         }
         state.evict();
-        update.tokens.into_iter().for_each(|(hash, token)| state.insert(hash, token));
-    }
-
-    pub fn on_outage(&self, reason: String) {
-        lock(&self.state).outage = Some(reason);
-    }
-
-    pub fn clear(&self) {
-        let mut state = lock(&self.state);
-        while let Some(hash) = state.entries.keys().next().copied() {
-            state.remove(hash);
+        for (hash, token) in update.tokens {
+            match token {
+                // The token may be newer than the replica's copy, so it does not count as unknown.
+                Err(_) if !is_from_leader => state.remove(hash),
+                token => state.insert(hash, token),
+            }
         }
+        self.version.send_replace(state.version);
+    }
+
+    /// `is_retrying`: the request was cut short, so clients should wait for the next one.
+    pub fn on_outage(&self, reason: String, is_retrying: bool) {
+        let state = &mut *lock(&self.state);
+        let since = state.outage.as_ref().map_or_else(Instant::now, |it| it.since);
+        state.outage = Some(Outage { reason, since, is_retrying });
+        state.confirmed_at.get_or_insert_with(env::now);
+        if !std::mem::replace(&mut state.has_had_outage, true) {
+            // Wakes the requests for which a saved token may be enough.
+            let is_saved =
+                |hash: &Hash| state.entries.get(hash).is_some_and(|it| it.token.scope == Scope::Discovery);
+            state.queue.retain(|hash| !is_saved(hash));
+            state.waiters.retain(|hash, _| !is_saved(hash));
+        }
+        self.version.send_replace(state.version);
+    }
+
+    /// Drops the tokens that have at most this scope.
+    pub fn clear(&self, scope: Scope) {
+        let mut state = lock(&self.state);
+        let dropped = state.entries.iter().filter(|(_, it)| it.token.scope <= scope);
+        Vec::from_iter(dropped.map(|(hash, _)| *hash)).into_iter().for_each(|hash| state.remove(hash));
         state.missing.clear();
+        self.version.send_replace(state.version);
+    }
+
+    /// Notifies after every request to the store, and at a revocation.
+    pub fn versions(&self) -> watch::Receiver<Version> {
+        self.version.subscribe()
+    }
+
+    /// Leaves out the tokens of a store that the cluster has not accepted.
+    pub fn contents(&self) -> Contents {
+        let state = lock(&self.state);
+        let entries = state.entries.iter().filter(|(_, it)| it.token.scope != Scope::Recovery);
+        let mut tokens = Vec::from_iter(
+            entries.map(|(hash, it)| ((it.is_idle(), Reverse(it.last_used)), (*hash, Arc::clone(&it.token)))),
+        );
+        let (revoked, confirmed_at) =
+            (state.revoked.union(&state.revoked_earlier).cloned().collect(), state.confirmed_at);
+        drop(state);
+        tokens.sort_by_key(|(order, _)| *order);
+        Contents { tokens: tokens.into_iter().map(|(_, token)| token).collect(), revoked, confirmed_at }
+    }
+
+    /// Fills an empty cache.
+    pub fn restore(&self, Contents { tokens, revoked, confirmed_at }: Contents) {
+        let mut state = lock(&self.state);
+        state.confirmed_at = confirmed_at;
+        state.revoked_earlier.extend(revoked);
+        for (hash, token) in tokens {
+            state.by_id.insert(token.id.clone(), hash);
+            state.entries.insert(hash, Entry { token, last_used: 0 });
+        }
     }
 }
 
 impl State {
+    /// The scope that a token must have for a request.
+    fn required(&self, scope: Scope) -> Scope {
+        if self.has_had_outage { scope } else { scope.max(Scope::Status) }
+    }
+
+    const fn count_removal(&mut self) {
+        self.version.changes += 1;
+        self.version.rejections += 1;
+    }
+
     fn insert(&mut self, hash: Hash, token: Result<CachedToken, Missing>) {
-        if token.as_ref().is_ok_and(|new| self.entries.get(&hash).is_some_and(|old| old.token.equals(new))) {
+        if token.as_ref().is_ok_and(|new| self.entries.get(&hash).is_some_and(|old| old.token.covers(new))) {
             return self.clear_suspicion(hash);
         }
         self.remove(hash);
         self.missing.remove(&hash);
         match token {
-            Ok(token) if self.revoked.contains(&token.id) => {}
+            Ok(token) if self.revoked.contains(&token.id) || self.revoked_earlier.contains(&token.id) => {}
             Ok(token) => {
                 // The ID had another secret before.
                 if let Some(old) = self.by_id.get(&token.id).copied() {
                     self.remove(old);
                 }
+                self.version.changes += 1;
                 self.by_id.insert(token.id.clone(), hash);
                 self.entries.insert(hash, Entry { token: Arc::new(token), last_used: self.clock });
             }
-            Err(why) => _ = self.missing.insert(hash, why),
+            Err(why) => {
+                self.version.rejections += 1;
+                self.missing.insert(hash, why);
+            }
         }
     }
 
@@ -327,6 +415,7 @@ impl State {
         if let Some(Entry { token, .. }) = self.entries.remove(&hash) {
             self.by_id.remove(&token.id);
             token.mark_replaced();
+            self.count_removal();
         }
     }
 
@@ -346,53 +435,4 @@ impl State {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::Proof;
-
-    fn hash(number: usize) -> Hash {
-        Proof::of(&number.to_string()).hash()
-    }
-
-    fn found(number: usize) -> Update {
-        let token = CachedToken::new(
-            number.to_string(),
-            TokenSpec::default(),
-            Default::default(),
-            vec!["policy".into()],
-            true,
-        );
-        Update { tokens: vec![(hash(number), Ok(token))], ..Update::default() }
-    }
-
-    #[test]
-    fn a_response_that_was_in_flight_does_not_undo_a_revocation() {
-        let cache = TokenCache::default();
-        let _batch = cache.next_batch(vec![hash(1)]);
-        cache.revoke("1");
-        cache.apply(found(1));
-        assert!(cache.get(hash(1)).is_err());
-    }
-
-    #[test]
-    fn a_full_cache_keeps_the_tokens_that_are_in_use() {
-        let cache = TokenCache::default();
-        (0..3).for_each(|number| cache.apply(found(number)));
-        let streaming = cache.get(hash(0)).unwrap();
-        for number in 3..50_000 {
-            cache.apply(found(number));
-            assert!(cache.get(hash(1)).is_ok() && lock(&cache.state).entries.len() <= TOKENS_MAX);
-        }
-        assert!(!streaming.is_replaced() && cache.needs_fetch(hash(2)));
-    }
-
-    #[test]
-    fn unknown_secrets_are_limited_and_do_not_delay_changes() {
-        let cache = TokenCache::default();
-        cache.apply(found(0));
-        assert_eq!((1..5000).filter_map(|number| cache.enqueue(hash(number))).count(), QUEUED_MAX);
-        cache.apply(Update { changed_sources: ["policy".into()].into(), ..Update::default() });
-        let Batch { hashes, .. } = cache.next_batch(Vec::new());
-        assert!(hashes.len() == BATCH_MAX && hashes.contains(&hash(0)));
-    }
-}
+mod tests;

@@ -3,6 +3,8 @@
 //! `require…` and `sees…` do what the mode demands: with `enforce = false` they allow everything, and note for the log
 //! what they would have done. `may…` only look at the rules.
 
+mod record;
+
 use std::fmt;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,12 +13,12 @@ use std::time::Duration;
 
 use thiserror::Error;
 use tidings_agent_runtime::env;
-use tidings_agent_runtime::util::quote::EscapedText;
 
 use super::cache::{CachedToken, Missing};
-use super::gate::{Gate, Verdict};
+use super::gate::Gate;
 use super::rights::Rights;
 use super::rules::{Level, Resource};
+use super::scope::Scope;
 use super::secret::{Credentials, Identity};
 use super::tokens::{ANONYMOUS, Token, Tokens};
 
@@ -65,6 +67,8 @@ impl From<Denied> for String {
 pub struct Caller {
     gate: Option<Gate>,
     credentials: Credentials,
+    /// The kind of its request.
+    scope: Scope,
     /// `None`: the agent has no rules.
     authorization: Option<Arc<Authorization>>,
 }
@@ -92,16 +96,24 @@ impl fmt::Debug for Caller {
 }
 
 impl Caller {
-    pub(super) fn new(gate: Gate, credentials: Credentials, current: Option<(Arc<Tokens>, u64)>) -> Caller {
+    pub(super) fn new(
+        gate: Gate,
+        credentials: Credentials,
+        scope: Scope,
+        current: Option<(Arc<Tokens>, u64)>,
+    ) -> Caller {
         let authorization = current.map(|(tokens, generation)| {
             let has_secret = matches!(credentials.identity, Identity::Proof(_));
             let in_files = tokens.find(credentials.identity);
-            let (cached, unavailable) =
-                match in_files.err().filter(|_| tokens.options().has_api).map(|hash| gate.cached(hash)) {
-                    Some(Ok(cached)) => (Some(cached), None),
-                    Some(Err(Missing::Unavailable(why))) => (None, Some(why)),
-                    Some(Err(Missing::Unknown)) | None => (None, None),
-                };
+            let (cached, unavailable) = match in_files
+                .err()
+                .filter(|_| tokens.options().has_api)
+                .map(|hash| gate.cached(hash, scope))
+            {
+                Some(Ok(cached)) => (Some(cached), None),
+                Some(Err(Missing::Unavailable(why))) => (None, Some(why)),
+                Some(Err(Missing::Unknown)) | None => (None, None),
+            };
             let (token, invalid) = match in_files.ok().or(cached.as_ref().map(|it| &it.token)) {
                 Some(token) if !token.has_expired() => (token, None),
                 Some(token) => {
@@ -124,13 +136,13 @@ impl Caller {
                 blind_to: OnceLock::new(),
             })
         });
-        Caller { gate: Some(gate), credentials, authorization }
+        Caller { gate: Some(gate), credentials, scope, authorization }
     }
 
     /// For a stream, before each record: takes over the rules in force, and returns whether they still allow it.
     pub fn keeps(&mut self, right: impl FnOnce(&Caller) -> Result<(), Denied>) -> bool {
         let Some(gate) = self.gate.as_ref().filter(|_| self.is_outdated()) else { return true };
-        *self = gate.identify(self.credentials);
+        *self = gate.identify_for(self.credentials, self.scope);
         right(self).is_ok()
     }
 
@@ -179,6 +191,10 @@ impl Caller {
 
     fn cached(&self) -> Option<&CachedToken> {
         self.authorization.as_ref().filter(|it| it.invalid.is_none())?.cached.as_deref()
+    }
+
+    pub const fn scope(&self) -> Scope {
+        self.scope
     }
 
     /// The accessor ID of a valid token from the store.
@@ -436,49 +452,8 @@ impl Caller {
         let kind = self.authorization.as_ref().filter(|it| it.enforce)?.blind_to.get()?.as_str();
         Some(format!("{} cannot see any {kind}: listing requires {kind}:read", self.subject()))
     }
-
-    /// Counts a request and logs it: `WHAT by TOKEN from ADDRESS VIA: OUTCOME`. `what` must not have secrets.
-    pub fn record(
-        &self,
-        what: fmt::Arguments<'_>,
-        via: fmt::Arguments<'_>,
-        is_change: bool,
-        outcome: &dyn fmt::Display,
-    ) {
-        let (Some(gate), Some(it)) = (&self.gate, &self.authorization) else { return };
-        let refused = if it.enforce { "refused" } else { "would be refused" };
-        let is_filtered = it.is_filtered.load(Ordering::Relaxed) || it.blind_to.get().is_some();
-        let (verdict, remark) = match (&it.invalid, it.lacking.get()) {
-            (Some(_), _) => (Verdict::Unknown, Some(refused.to_owned())),
-            (None, Some(lacking)) => (Verdict::Refused, Some(format!("{refused}, lacks {lacking}"))),
-            _ if is_filtered && !it.enforce => (Verdict::Refused, Some("would be filtered".to_owned())),
-            _ => (Verdict::Allowed, None),
-        };
-        let verdict = if it.enforce || remark.is_none() { verdict } else { Verdict::WouldRefuse };
-        let name = it.invalid.as_ref().unwrap_or(&it.token.spec.name);
-        let (what, via, from) = (Printable(what), Printable(via), FromAddress(self.credentials));
-        let outcome = remark.as_ref().map_or(outcome, |remark| remark as &dyn fmt::Display);
-        gate.record(verdict, is_change, format_args!("{what} by {name}{from}{via}: {outcome}"));
-    }
 }
 
 fn shown(name: impl AsRef<[u8]>) -> String {
     String::from_utf8_lossy(name.as_ref()).chars().take(SHOWN_MAX).collect()
-}
-
-/// A client's text, cut and escaped only if the line is written.
-struct Printable<'a>(fmt::Arguments<'a>);
-
-impl fmt::Display for Printable<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", EscapedText(&shown(self.0.to_string())))
-    }
-}
-
-struct FromAddress(Credentials);
-
-impl fmt::Display for FromAddress {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.from.map_or(Ok(()), |from| write!(f, " from {}", from.to_canonical()))
-    }
 }

@@ -16,6 +16,7 @@ use super::cache::{CachedToken, Missing, TokenCache};
 use super::caller::Caller;
 use super::rights::Rights;
 use super::rules::{self, Resource, Rule};
+use super::scope::Scope;
 use super::secret::{Credentials, Hash, Identity, Proof};
 use super::tokens::{Options, TokenSpec, Tokens};
 
@@ -75,6 +76,7 @@ struct Inner {
     hosts: Mutex<Vec<String>>,
     agent_tokens: Mutex<AgentTokens>,
     recovery_token: Mutex<Option<Arc<CachedToken>>>,
+    data_dir_token: Mutex<Option<Arc<CachedToken>>>,
     cache: TokenCache,
     /// A copy of [`Options::has_api`] that needs no lock.
     has_api: AtomicBool,
@@ -95,6 +97,7 @@ impl Gate {
             hosts: Mutex::default(),
             agent_tokens: Mutex::default(),
             recovery_token: Mutex::default(),
+            data_dir_token: Mutex::default(),
             cache: TokenCache::default(),
             has_api: AtomicBool::new(false),
             is_gossip_encrypted: AtomicBool::new(false),
@@ -133,25 +136,39 @@ impl Gate {
 
     /// Fetches a client's token from the store, unless it is known. Call this before [`identify`](Self::identify).
     pub async fn load(&self, identity: Identity) {
+        self.load_for(identity, Scope::Full).await;
+    }
+
+    /// As [`load`](Self::load), for a request that less than the full scope allows.
+    pub async fn load_for(&self, identity: Identity, scope: Scope) {
         if let Some(hash) = self.hash_in_store(identity)
-            && self.0.cache.needs_fetch(hash)
-            && self.recovery_token(hash).is_none()
+            && self.0.cache.needs_fetch(hash, scope)
+            && self.local_token(hash).is_none()
         {
-            Box::pin(self.0.cache.fetch(hash)).await;
+            Box::pin(self.0.cache.load(hash, scope)).await;
         }
     }
 
     pub async fn authenticate(&self, credentials: Credentials) -> Caller {
-        self.load(credentials.identity).await;
-        self.identify(credentials)
+        self.authenticate_for(credentials, Scope::Full).await
     }
 
-    pub(super) fn cached(&self, hash: Hash) -> Result<Arc<CachedToken>, Missing> {
-        self.0.cache.get(hash).or_else(|why| self.recovery_token(hash).ok_or(why))
+    pub async fn authenticate_for(&self, credentials: Credentials, scope: Scope) -> Caller {
+        self.load_for(credentials.identity, scope).await;
+        self.identify_for(credentials, scope)
     }
 
-    fn recovery_token(&self, hash: Hash) -> Option<Arc<CachedToken>> {
-        lock(&self.0.recovery_token).clone().filter(|it| it.token.spec.hashes == [hash])
+    pub(super) fn cached(&self, hash: Hash, scope: Scope) -> Result<Arc<CachedToken>, Missing> {
+        self.0
+            .cache
+            .get(hash, scope)
+            .or_else(|why| self.local_token(hash).filter(|it| it.scope >= scope).ok_or(why))
+    }
+
+    /// A token that is neither in the store nor in an `access` block.
+    fn local_token(&self, hash: Hash) -> Option<Arc<CachedToken>> {
+        let slots = [&self.0.recovery_token, &self.0.data_dir_token];
+        slots.into_iter().find_map(|slot| lock(slot).clone().filter(|it| it.token.spec.hashes == [hash]))
     }
 
     pub fn tokens(&self) -> Option<Arc<Tokens>> {
@@ -177,8 +194,13 @@ impl Gate {
 
     /// Finds a client's token. An unknown secret gives a caller without rights, which [`Caller::check`] refuses.
     pub fn identify(&self, credentials: Credentials) -> Caller {
+        self.identify_for(credentials, Scope::Full)
+    }
+
+    /// As [`identify`](Self::identify), for a request that less than the full scope allows.
+    pub fn identify_for(&self, credentials: Credentials, scope: Scope) -> Caller {
         let current = lock(&self.0.current).clone();
-        Caller::new(self.clone(), credentials, current)
+        Caller::new(self.clone(), credentials, scope, current)
     }
 
     /// Whether a client has shown the secret of a token in force.
@@ -208,6 +230,12 @@ impl Gate {
         });
         std::mem::replace(&mut *lock(&self.0.recovery_token), recovery).inspect(|old| old.mark_replaced());
         self.0.cache.wake();
+    }
+
+    /// Sets the token that shows access to the data directory of a server without a usable store.
+    pub fn set_data_dir_token(&self, token: Option<CachedToken>) {
+        std::mem::replace(&mut *lock(&self.0.data_dir_token), token.map(Arc::new))
+            .inspect(|old| old.mark_replaced());
     }
 
     /// Gives `default_token` to a client of this agent that has no token. Never use it for a forwarded request: the anonymous

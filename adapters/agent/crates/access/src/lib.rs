@@ -12,6 +12,7 @@
 //! | `secret` | secrets, their proofs and hashes; what a client has shown |
 //! | `tokens` | the policies and tokens of a configuration |
 //! | `cache` | the tokens that were loaded from the store |
+//! | `scope` | what a token counts for during an outage |
 //! | `gate` | the tokens in force; counters, the log, and the limit on unknown secrets |
 //! | `caller` | the questions that handlers put about one request |
 //! | `digest` | the hash by which agents compare their ACLs |
@@ -27,6 +28,7 @@ mod gate;
 mod lint;
 mod rights;
 pub mod rules;
+mod scope;
 mod secret;
 mod tokens;
 
@@ -38,6 +40,7 @@ pub use self::gate::{AgentTokens, Gate, Mode};
 pub use self::lint::deny_mistake;
 pub use self::rights::Rights;
 pub use self::rules::{Level, Resource, Rule};
+pub use self::scope::Scope;
 pub use self::secret::{Credentials, Hash, Identity, Proof, ProofCache, SECRET_MAX, sha256};
 pub use self::tokens::{
     ANONYMOUS, GLOBAL_MANAGEMENT, HTTP_TOKEN, LIFETIME_MAX, Options, POLICY_RULES_MAX, TOKEN_POLICIES_MAX,

@@ -83,6 +83,12 @@ impl Compiler {
         (rights, self.number)
     }
 
+    /// Numbers rules that belong to no policy.
+    pub(crate) fn standalone(&mut self, rules: impl IntoIterator<Item = Rule>) -> (Arc<Rights>, usize) {
+        self.number += 1;
+        (Arc::new(Rights::new(rules)), self.number)
+    }
+
     /// Takes amortized constant time.
     pub(crate) fn prune(&mut self) {
         if self.combinations.len() + self.policies.len() > self.live + self.live / 8 {

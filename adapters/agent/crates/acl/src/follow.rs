@@ -1,17 +1,23 @@
 //! The task that fills an agent's cache of tokens, and applies the store's changes to it.
 
+mod data_dir_token;
+mod outage;
+mod saved;
+mod saving;
+
 use std::collections::BTreeMap;
+use std::sync::Mutex;
 use std::time::Duration;
 
 use http::Method;
 use tidings_agent_access::cache::{CachedToken, Missing, Update};
 use tidings_agent_access::{
-    ANONYMOUS, AgentTokens, Caller, GLOBAL_MANAGEMENT, Gate, Hash, Identity, Proof, TokenSpec,
+    ANONYMOUS, AgentTokens, Caller, GLOBAL_MANAGEMENT, Gate, Hash, Identity, Proof, Scope, TokenSpec,
     management_rules, rules,
 };
 use tidings_agent_runtime::threads::bulk;
 use tidings_agent_runtime::util::mutex::lock;
-use tidings_agent_runtime::{task, version};
+use tidings_agent_runtime::{env, task, version};
 use tidings_agent_store::request::{TOKEN_CHANGES, TOKENS};
 use tidings_agent_store::service::Served;
 use tidings_agent_store::tracker::StoreState;
@@ -21,6 +27,9 @@ use tidings_agent_web::request::Request;
 use tidings_agent_web::response::{Response, written};
 use tokio::time::{Instant, sleep, timeout};
 
+use self::data_dir_token::DataDirToken;
+use self::outage::CopyRequests;
+use self::saved::Position;
 use crate::call::{Call, Shared, retried};
 use crate::compile::{Compiled, Compiler};
 use crate::model::{ANONYMOUS_ID, parse_expiry};
@@ -55,74 +64,112 @@ struct Follower<'a> {
     compiler: Compiler,
     revision: Option<String>,
     circumstances: Circumstances,
+    position: &'a Mutex<Position>,
+    /// Some cached tokens have not come from a leader.
+    has_unconfirmed: bool,
+    /// Some may be from before the restart.
+    has_saved: bool,
+    copy_requests: CopyRequests,
+    data_dir_token: DataDirToken,
 }
 
 /// Runs until it is aborted.
 pub(crate) async fn run(shared: &Shared) {
-    let agent = shared.store.context();
-    let (gate, cache) = (&agent.gate, agent.gate.cache());
+    let mut compiler = Compiler::default();
+    let saved = saving::restore(shared, &mut compiler).await;
+    let (has_saved, position) = (saved.is_some(), &Mutex::new(saved.unwrap_or_default()));
     let mut follower = Follower {
         shared,
-        gate,
-        compiler: Compiler::default(),
+        gate: &shared.store.context().gate,
+        compiler,
         revision: None,
         circumstances: Circumstances::default(),
+        position,
+        has_unconfirmed: has_saved,
+        has_saved,
+        copy_requests: CopyRequests::default(),
+        data_dir_token: DataDirToken::new(shared),
     };
-    let (mut confirmed, mut is_down) = (Instant::now(), false);
-    loop {
-        if !gate.has_api() {
-            cache.clear();
-            drop(cache.next_batch(Vec::new()));
-            cache.work().await;
-            continue;
-        }
-        // DNS cannot wait for a token, so these are loaded in advance. Holding them prevents their eviction.
-        let _held = Vec::from_iter(follower.own_hashes().map(|hash| cache.get(hash)));
-        let batch = cache.next_batch(follower.own_hashes().filter(|hash| cache.needs_fetch(*hash)).collect());
-        let limit = match DOWN_TIME.checked_sub(confirmed.elapsed()) {
-            Some(left) if gate.options().denies_when_down => left.min(TIMEOUT),
-            _ => TIMEOUT,
-        };
-        match timeout(limit, follower.sync(&batch.hashes)).await.unwrap_or(Err(StoreError::NoLeader.into())) {
-            Ok(unknown) => {
-                drop(batch);
-                confirmed = Instant::now();
-                if std::mem::take(&mut is_down) {
-                    agent.log.info("access", format_args!("ACL tokens are in sync with the store"));
-                }
-                if unknown > 0 {
-                    sleep(PAUSE_PER_UNKNOWN * unknown).await;
-                }
-                if !follower.own_hashes().any(|hash| cache.needs_fetch(hash)) {
-                    task::select! {
-                        () = cache.work() => {}
-                        _ = timeout(WATCH_TIME, follower.watch()) => {}
-                    }
-                }
-            }
-            Err(error) => {
-                if !std::mem::replace(&mut is_down, true) {
-                    agent.log.warn(
-                        "access",
-                        format_args!("Cannot load ACL tokens or learn of revocations: {error}"),
-                    );
-                }
-                // Clients without a valid token get this text.
-                cache.on_outage(match error {
-                    ApiError::Store(error @ StoreError::NoStore { .. }) => error.to_string(),
-                    _ => "No cluster leader: the store is unavailable; see the agent's log".to_owned(),
-                });
-                if gate.options().denies_when_down && confirmed.elapsed() >= DOWN_TIME {
-                    cache.clear();
-                }
-                drop(batch);
-                sleep(2 * PAUSE).await;
-            }
-        }
-    }
+    tokio::join!(task::boxed(saving::run(shared, position)), task::boxed(follower.run()));
+}
+
+fn request_for(query: &Query) -> Request {
+    Request { body: written(query).into(), ..Request::of_agent(Method::PUT, TOKENS.to_owned()) }
 }
 
 impl Follower<'_> {
+    async fn run(&mut self) {
+        let (store, gate, cache) = (&self.shared.store, self.gate, self.gate.cache());
+        let (mut confirmed, mut is_down) = (Instant::now(), false);
+        loop {
+            if !gate.has_api() {
+                cache.clear(Scope::Full);
+                drop(cache.next_batch(Vec::new()));
+                self.data_dir_token.remove(gate).await;
+                cache.work().await;
+                continue;
+            }
+            // DNS cannot wait for a token, so these are loaded in advance. Holding them prevents their eviction.
+            let _held = Vec::from_iter(self.own_hashes().map(|hash| cache.get(hash, Scope::Discovery)));
+            let is_missing = |hash: &Hash| cache.needs_fetch(*hash, Scope::Full);
+            let batch = cache.next_batch(self.own_hashes().filter(is_missing).collect());
+            let limit = match DOWN_TIME.checked_sub(confirmed.elapsed()) {
+                Some(left) if gate.options().denies_when_down => left.min(TIMEOUT),
+                _ => TIMEOUT,
+            };
+            let outage = outage::detected(&store.context().tracker, is_down, self.has_saved);
+            let (result, was_cut_short) = tokio::select! {
+                biased;
+                result = timeout(limit, self.sync(&batch.hashes)) => {
+                    (result.unwrap_or(Err(StoreError::NoLeader.into())), false)
+                }
+                error = outage => (Err(error.into()), true),
+            };
+            match result {
+                Ok(unknown) => {
+                    drop(batch);
+                    confirmed = Instant::now();
+                    store.drop_file_copy();
+                    self.data_dir_token.remove(gate).await;
+                    if std::mem::take(&mut is_down) {
+                        self.copy_requests = CopyRequests::default();
+                        gate.log().info("access", format_args!("ACL tokens are in sync with the store"));
+                    }
+                    if unknown > 0 {
+                        sleep(PAUSE_PER_UNKNOWN * unknown).await;
+                    }
+                    if !self.own_hashes().any(|hash| is_missing(&hash)) {
+                        task::select! {
+                            () = cache.work() => {}
+                            _ = timeout(WATCH_TIME, self.watch()) => {}
+                        }
+                    }
+                }
+                Err(error) => {
+                    if !std::mem::replace(&mut is_down, true) {
+                        gate.log().warn(
+                            "access",
+                            format_args!("Cannot load ACL tokens or learn of revocations: {error}"),
+                        );
+                    }
+                    if gate.options().denies_when_down {
+                        cache.clear(if confirmed.elapsed() >= DOWN_TIME {
+                            Scope::Full
+                        } else {
+                            Scope::Recovery
+                        });
+                    } else {
+                        task::boxed(self.fall_back(&batch.hashes)).await;
+                    }
+                    self.data_dir_token.update(self.shared, &mut self.compiler).await;
+                    cache.on_outage(self.explain(&error), was_cut_short);
+                    drop(batch);
+                    sleep(2 * PAUSE).await;
+                }
+            }
+        }
+    }
+
     fn own_hashes(&self) -> impl Iterator<Item = Hash> {
         let AgentTokens { default, dns, .. } = self.gate.agent_tokens();
         let identities = default.into_iter().chain(dns).map(Identity::Proof).chain([Identity::Anonymous]);
@@ -171,6 +218,10 @@ impl Follower<'_> {
         }
     }
 
+    fn query(&self, hashes: &[Hash]) -> Query {
+        Query { since: self.revision.clone(), hashes: hashes.iter().map(Hash::render).collect() }
+    }
+
     async fn ask(&self, query: &Query) -> Result<Reply, ApiError> {
         let (store, agent) = (&self.shared.store, self.shared.store.context());
         let is_old =
@@ -183,8 +234,7 @@ impl Follower<'_> {
             let conditions = Conditions { uses_files: true, ..Conditions::default() };
             return Ok(Reply { tokens, conditions, changes: Some(Vec::new()), ..Reply::default() });
         }
-        let request =
-            Request { body: written(query).into(), ..Request::of_agent(Method::PUT, TOKENS.to_owned()) };
+        let request = request_for(query);
         let served = store.run(&request, |backend| async move {
             let call = Call::new(self.shared, backend, Caller::default());
             retried(|| task::boxed(call.resolve(query))).await
@@ -200,12 +250,7 @@ impl Follower<'_> {
         let mut unknown = 0;
         loop {
             let was_verified = self.is_verified();
-            let reply = self
-                .ask(&Query {
-                    since: self.revision.clone(),
-                    hashes: hashes.iter().map(Hash::render).collect(),
-                })
-                .await?;
+            let reply = self.ask(&self.query(hashes)).await?;
             let split = hashes
                 .split_at_checked(reply.tokens.len())
                 .filter(|(done, _)| !done.is_empty() || hashes.is_empty());
@@ -236,7 +281,9 @@ impl Follower<'_> {
             initial,
         };
         let may_affect_all = std::mem::replace(&mut self.circumstances, circumstances) != circumstances
+            || self.has_unconfirmed
             || reply.changes.is_none();
+        self.has_unconfirmed = false;
         if !circumstances.conditions.has_api && (may_affect_all || self.revision.is_none()) {
             self.gate.log().warn(
                 "access",
@@ -245,7 +292,27 @@ impl Follower<'_> {
                 ),
             );
         }
-        let mut update = Update { index: reply.index, may_affect_all, ..Update::default() };
+        // The index can go down, because indexes repeat after a rollback.
+        self.move_to(&reply);
+        Update { may_affect_all, ..self.decode(reply, hashes, Scope::Full) }
+    }
+
+    fn move_to(&mut self, reply: &Reply) {
+        let position = &mut *lock(self.position);
+        position.store = self.shared.store.context().tracker.location().id.or(position.store.take());
+        (position.index, position.seen_at) = (reply.index.max(reply.state_index), env::now().timestamp());
+        position.allows_by_default = reply.conditions.allows_by_default;
+        self.revision = Some(reply.revision.clone());
+    }
+
+    fn decode(&mut self, reply: Reply, hashes: &[Hash], scope: Scope) -> Update {
+        let initial = self.circumstances.initial.filter(|_| scope == Scope::Full);
+        let mut update = Update {
+            scope,
+            index: reply.index,
+            may_affect_all: reply.changes.is_none(),
+            ..Update::default()
+        };
         for change in reply.changes.into_iter().flatten() {
             match change {
                 Change::NewSecret => update.has_new_secrets = true,
@@ -261,11 +328,12 @@ impl Follower<'_> {
             .collect();
         for (hash, resolution) in hashes.iter().zip(reply.tokens) {
             let token = match resolution {
-                Resolution::Found(token) => self.compile(*hash, token, &policies),
+                Resolution::Found(token) => self.compile(*hash, token, &policies, reply.conditions),
                 Resolution::Unknown if *hash == Hash::ANONYMOUS => self.compile(
                     *hash,
                     Resolved { id: ANONYMOUS_ID.to_owned(), ..Resolved::default() },
                     &policies,
+                    reply.conditions,
                 ),
                 Resolution::Unknown if Some(*hash) == initial => Ok(self.initial_token()),
                 Resolution::Unknown => Err(Missing::Unknown),
@@ -273,9 +341,8 @@ impl Follower<'_> {
                     "its policies have more than {RULE_BYTES_MAX} bytes of rules"
                 ))),
             };
-            update.tokens.push((*hash, token));
+            update.tokens.push((*hash, token.map(|it| it.limited_to(scope))));
         }
-        self.revision = Some(reply.revision);
         update
     }
 
@@ -284,6 +351,7 @@ impl Follower<'_> {
         hash: Hash,
         token: Resolved,
         policies: &BTreeMap<String, Compiled>,
+        conditions: Conditions,
     ) -> Result<CachedToken, Missing> {
         let compiled = token.policies.iter().map(|id| policies.get(id).cloned()).collect::<Option<_>>();
         let compiled = compiled.filter(|_| tidings_agent_runtime::util::uuid::is_valid(&token.id));
@@ -291,12 +359,7 @@ impl Follower<'_> {
             Missing::Unavailable("this agent cannot read its policies; upgrade the agent".to_owned())
         })?;
         let [services, nodes] = [token.services, token.nodes].map(Vec::from_iter);
-        let rights = self.compiler.combine(
-            compiled,
-            &services,
-            &nodes,
-            self.circumstances.conditions.allows_by_default,
-        );
+        let rights = self.compiler.combine(compiled, &services, &nodes, conditions.allows_by_default);
         let name = if hash == Hash::ANONYMOUS { ANONYMOUS.to_owned() } else { token.id.clone() };
         let spec =
             TokenSpec { name, expires: token.expires.as_deref().map(parse_expiry), ..TokenSpec::default() };

@@ -8,7 +8,7 @@
 //! | `reads`, `tokens`, `writes`, `bootstrap`, `login` | the handlers |
 //! | `validate` | the checks of a write that need no store |
 //! | `jwt`, `binding` | verifies a JWT, and turns its claims into permissions |
-//! | `resolve`, `follow`, `compile` | how the other agents fill their caches, and keep them current |
+//! | `resolve`, `follow`, `compile` | how the other agents fill their caches, keep them current, and get through outages |
 //! | `cleanup` | deletes expired tokens |
 //! | `agent_tokens` | `/v1/agent/token/` |
 //!

@@ -92,6 +92,10 @@ impl<'a> Records<'a> {
         Ok(Records { backend, snapshot: backend.snapshot().await?, issuers: BTreeMap::new() })
     }
 
+    pub(crate) const fn of_copy(backend: &'a StoreBackend, copy: Snapshot) -> Self {
+        Records { backend, snapshot: Some(copy), issuers: BTreeMap::new() }
+    }
+
     pub(crate) async fn entry(&self, key: Bytes) -> Result<Option<Entry>, ApiError> {
         Ok(match &self.snapshot {
             Some(store) => store.get(&key).cloned(),

@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use tidings_agent_access::Hash;
 use tidings_agent_access::cache::BATCH_MAX;
-use tidings_agent_store::acl_keys;
+use tidings_agent_access::{Caller, Hash};
+use tidings_agent_store::{StoreError, acl_keys};
+use tidings_core::store::Entry;
 
 use crate::bootstrap::has_had_acls;
-use crate::call::Call;
+use crate::call::{Call, Shared};
 use crate::draft::{Error, invalid};
 use crate::model::{Policy, Record, Role, Token};
 use crate::records::Records;
@@ -37,6 +38,9 @@ pub(crate) struct Conditions {
 pub(crate) struct Reply {
     pub(crate) revision: String,
     pub(crate) index: u64,
+    /// The index of the last ACL write of any kind. It is 0 from version 0.5.0, and can be from etcd.
+    #[serde(default)]
+    pub(crate) state_index: u64,
     /// `None`: anything may have changed.
     pub(crate) changes: Option<Vec<Change>>,
     pub(crate) conditions: Conditions,
@@ -65,6 +69,15 @@ pub(crate) struct Resolved {
     pub(crate) sources: Vec<String>,
 }
 
+/// Uses this agent's copy of the store, which no quorum has confirmed.
+pub(crate) async fn resolve_in_own_copy(shared: &Shared, query: &Query) -> Result<Reply, Error> {
+    let (backend, copy) = shared.store.own_copy().await.ok_or(StoreError::NotLeader)?;
+    let entry = copy.get(acl_keys::REVISION).cloned();
+    Call::new(shared, backend, Caller::default())
+        .resolve_in(Records::of_copy(backend, copy), entry, query)
+        .await
+}
+
 impl Call<'_> {
     pub(crate) async fn resolve(&self, query: &Query) -> Result<Reply, Error> {
         let mut records = Records::open(self.backend).await?;
@@ -75,6 +88,16 @@ impl Call<'_> {
             records = Records::open(self.backend).await?;
             entry = records.entry(acl_keys::REVISION.into()).await?;
         }
+        self.resolve_in(records, entry, query).await
+    }
+
+    /// `entry` is the record of the revision.
+    async fn resolve_in(
+        &self,
+        mut records: Records<'_>,
+        entry: Option<Entry>,
+        query: &Query,
+    ) -> Result<Reply, Error> {
         let (revision, options) = (Revision::of(entry.as_ref()), self.files.options());
         let uses_files = entry.is_none()
             && (!options.has_api || self.unready().is_some_and(|it| it.is_certain))
@@ -90,9 +113,9 @@ impl Call<'_> {
             },
             ..Reply::default()
         };
-        if !query.hashes.is_empty() {
+        if !query.hashes.is_empty() || !self.shared.store.uses_etcd() {
             // Fails for an unknown layout.
-            records.state().await?;
+            reply.state_index = records.state().await?.index;
         }
         for hash in query.hashes.iter().take(BATCH_MAX) {
             let hash = Hash::parse(hash).ok_or_else(|| invalid("invalid token hash"))?;

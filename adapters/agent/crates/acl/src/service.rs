@@ -4,11 +4,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use http::{Method, StatusCode};
-use tidings_agent_access::{Caller, Gate, Hash, Identity, Level, Need, announces_api};
+use tidings_agent_access::{Caller, Gate, Hash, Identity, Level, Need, Scope, announces_api};
 use tidings_agent_config::AccessConfig;
 use tidings_agent_runtime::task::boxed;
 use tidings_agent_runtime::util::mutex::lock;
 use tidings_agent_store::api::audited;
+use tidings_agent_store::copies::asks_for_copy;
 use tidings_agent_store::request::{ACL, TOKEN_CHANGES, TOKENS};
 use tidings_agent_store::service::{Served, StoreService};
 use tidings_agent_store::{ApiError, ReadTarget, StoreBackend, StoreError, WaitOptions, acl_keys};
@@ -23,6 +24,7 @@ use crate::draft::Error;
 use crate::login::Limiter;
 use crate::model::{AuthMethod, BindingRule, Kind, Object, Policy, Role, StoreStatus};
 use crate::reads::Reader;
+use crate::resolve::resolve_in_own_copy;
 use crate::route::{Route, STORE};
 use crate::writes::Mode;
 use crate::{cleanup, follow, input};
@@ -190,7 +192,7 @@ impl Acls {
             return Ok(Response::error(StatusCode::NOT_IMPLEMENTED, message));
         }
         if !route.ignores_token() {
-            backend.load_token(self.gate(), request.credentials.identity).await;
+            backend.load_token(self.gate(), request.credentials.identity, Scope::Full).await;
         }
         let caller = std::sync::Mutex::new(self.caller(route, request).await);
         let attempt = || async {
@@ -229,6 +231,11 @@ impl Acls {
         }
         let query =
             serde_json::from_slice(&request.body).map_err(|error| Response::bad(error.to_string()))?;
+        if asks_for_copy(request) {
+            return Ok(Response::written(written(
+                &retried(|| boxed(resolve_in_own_copy(&self.shared, &query))).await?,
+            )));
+        }
         let call = Call::new(&self.shared, backend, Caller::default());
         Ok(Response::written(written(&retried(|| boxed(call.resolve(&query))).await?)))
     }

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidings_agent_access::{Caller, Credentials, Gate};
+use tidings_agent_access::{Caller, Credentials, Gate, Scope};
 use tidings_agent_catalog::LiveCatalog;
 use tidings_agent_config::DnsConfig;
 use tidings_agent_member::dns_status::counts::{Counts, QueryKind};
@@ -118,7 +118,7 @@ impl Responder {
             let refusal = self.ready(&request, transport, Reply::failed(Rcode::BadVers));
             return (refusal, Some(QueryKind::Refused));
         }
-        let caller = &self.gate.identify(self.gate.or_default_token(Credentials::DNS));
+        let caller = &self.gate.identify_for(self.gate.or_default_token(Credentials::DNS), Scope::Discovery);
         let domain = self.zone.domain_of(&request.name);
         let found = self.with_lookup((&request, transport), caller, domain, &Listings::default(), |lookup| {
             lookup.answer(&request.name, request.kind)
@@ -218,7 +218,7 @@ impl Responder {
         mut missing: Vec<ListedTarget>,
     ) -> Reply {
         let Some(lookups) = &self.lookups else { return Reply::failed(Rcode::ServFail) };
-        let caller = self.gate.identify(self.gate.or_default_token(Credentials::DNS));
+        let caller = self.gate.identify_for(self.gate.or_default_token(Credentials::DNS), Scope::Discovery);
         let client = Client { caller, source: pending.source(), deadline: Instant::now() + listed::TIMEOUT };
         let mut listings = Listings::default();
         if let Some(target @ (datacenter, _)) = queried {

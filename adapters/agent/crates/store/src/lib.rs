@@ -17,6 +17,7 @@
 //! | `indexes` | what those two backends derive from the store: watchers, lock holders and the sessions of each node |
 //! | `etcd` | the etcd backend |
 //! | `acl_keys`, `acl_hosts` | where ACLs are kept, and which hosts may hold them |
+//! | `copies` | reads tokens from a copy of the store that has no leader |
 //! | `quota` | rejects growth beyond the disk or the quota |
 //! | `or_empty` | the `get-or-empty` verb of transactions |
 //! | `health` | the state of the replicas, for HTTP checks and monitoring |
@@ -36,6 +37,7 @@ pub mod acl_keys;
 pub mod announce;
 pub mod api;
 pub mod backup;
+pub mod copies;
 mod crash_grace;
 pub mod disk;
 pub mod etcd;

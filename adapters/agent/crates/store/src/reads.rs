@@ -5,7 +5,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tidings_agent_access::{Caller, Gate, Identity};
+use tidings_agent_access::{Caller, Gate, Identity, Scope};
 use tidings_agent_runtime::threads::bulk;
 use tidings_core::Time;
 use tidings_core::store::{Entry, Failed, Operation, Store};
@@ -164,14 +164,14 @@ impl StoreBackend {
     }
 
     /// Loads a client's token. This agent may have just become the leader, so its cache may lag behind its store.
-    pub async fn load_token(&self, gate: &Gate, identity: Identity) {
+    pub async fn load_token(&self, gate: &Gate, identity: Identity, scope: Scope) {
         let Some(hash) = gate.hash_in_store(identity) else { return };
         if self.peek(|store| Some(store.get(acl_keys::REVISION)?.modify_index)).flatten()
             > Some(gate.cache().index())
         {
             return Box::pin(gate.cache().fetch(hash)).await;
         }
-        gate.load(identity).await;
+        gate.load_for(identity, scope).await;
     }
 
     /// Whether a caller's token from the store has changed by now. With etcd, the cache lags behind other agents' writes,

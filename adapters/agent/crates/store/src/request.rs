@@ -5,6 +5,7 @@ use std::sync::OnceLock;
 
 use bytes::Bytes;
 use http::Method;
+use tidings_agent_access::Scope;
 use tidings_agent_web::request::Request;
 
 use super::transaction::{self, InvalidTransaction, Transaction};
@@ -22,6 +23,15 @@ pub const TOKENS: &str = "/member/store/tokens";
 pub const TOKEN_CHANGES: &str = "/member/store/token-changes";
 /// The path prefix of the ACL API.
 pub const ACL: &str = "/v1/acl/";
+
+/// The scope that a token needs for a request to the store.
+pub fn scope_of(request: &Request) -> Scope {
+    if request.method == Method::GET && request.params.consistency() == Ok("stale") {
+        Scope::Status
+    } else {
+        Scope::Full
+    }
+}
 
 pub struct StoreRequest<'a> {
     pub http: Cow<'a, Request>,

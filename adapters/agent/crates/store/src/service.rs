@@ -17,6 +17,7 @@ use tokio::time::{Instant, timeout};
 use super::api::call::{Call, Context, Snapshots};
 use super::api::txn::{self, Committed};
 use super::api::{self};
+use super::copies::FileCopy;
 use super::forward::send::{Failure, PAUSE, Progress};
 use super::forward::{Forwarder, StoreHost};
 use super::replicated::Replicated;
@@ -32,6 +33,7 @@ pub struct StoreService {
     is_shared: bool,
     pub(super) tracker: StoreTracker,
     forwarder: Forwarder,
+    pub(super) file_copy: FileCopy,
     /// With the time at which the replicas were asked.
     pub(super) last_report: Mutex<Option<(Instant, Arc<ReplicaReport>)>>,
 }
@@ -74,6 +76,7 @@ impl StoreService {
             backend,
             tracker,
             forwarder,
+            file_copy: FileCopy::default(),
             last_report: Mutex::default(),
         }
     }

@@ -21,6 +21,8 @@ use tidings_agent_store::backup::{ACLS_RESTORED, Backup, FILE_BYTES_MAX, Restore
 use super::Store;
 
 const NOT_SAVED: &str = "Error saving the backup";
+const NEW_STORE: &str = "A new store does not know the backup's tokens yet. In that case, restore with the initial \
+                         management token, or with one from `tidings acl bootstrap`.";
 /// The advice after a restore whose outcome is unknown.
 const RUN_AGAIN: &str = "Run the restore again. If the store is on an agent's disk, it was restored either \
                          completely or not at all. If it is in etcd, it may have been partially restored.";
@@ -222,6 +224,10 @@ async fn restore_online(
     };
     let reply = store.wait(terminal, store.snapshot(Method::PUT, query, file.into())).await;
     reply.and_then(|reply| reply.json()).map_err(|error| match error {
+        // Consul's tools match this text, so the agent adds nothing to it.
+        RequestError::Refused(why) if why.contains("ACL not found") => {
+            Failure::because("Error restoring", format_args!("{why}\n{NEW_STORE}"))
+        }
         RequestError::Refused(why) => Failure::because("Error restoring", why),
         RequestError::Unavailable(why) => {
             Failure::because("Error restoring", format_args!("{why}\n{RUN_AGAIN}"))

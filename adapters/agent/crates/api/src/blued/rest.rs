@@ -2,7 +2,7 @@
 
 use http::{Method, StatusCode};
 use serde::Serialize;
-use tidings_agent_access::{Caller, Need, Resource};
+use tidings_agent_access::{Caller, Need, Resource, Scope};
 use tidings_agent_catalog::decode::{DecodeError, Fields};
 use tidings_agent_runtime::log::Log;
 use tidings_agent_runtime::threads::bulk;
@@ -52,7 +52,7 @@ impl Api for Blued {
         let Some(call) = call(method, path) else {
             return Response::error(StatusCode::NOT_FOUND, "404 page not found");
         };
-        let caller = self.0.control.gate().authenticate(*credentials).await;
+        let caller = self.0.control.gate().authenticate_for(*credentials, Scope::Discovery).await;
         let answer = Response::from(serve(self, &caller, call, body).await);
         let (is_change, status) = (call == Call::Register, answer.status.as_u16());
         caller.record(format_args!("{method} {path}"), format_args!(" (apps)"), is_change, &status);

@@ -84,7 +84,7 @@ impl Api for ConsulApi {
     async fn prepare(&self, head: &Head<'_>) {
         let gate = self.control.gate();
         load_token(gate, head).await;
-        if head.path == SNAPSHOT {
+        if head.path == SNAPSHOT && head.method == Method::PUT {
             gate.load(gate.or_default_token(credentials(head)).identity).await;
         }
     }
@@ -188,7 +188,7 @@ pub(super) async fn answer(api: &ConsulApi, mut request: Request) -> Response {
     }
     let gate = api.control.gate();
     if gate.has_api() && endpoint.need != Need::Nothing {
-        gate.load(request.credentials.identity).await;
+        gate.load_for(request.credentials.identity, endpoint.scope_of(&request)).await;
         if request.method == Method::GET && matches!(request.params.waiting(), Ok(Some(_))) {
             return Box::pin(serve_until_token_changes(api, endpoint, request)).await;
         }
@@ -199,14 +199,14 @@ pub(super) async fn answer(api: &ConsulApi, mut request: Request) -> Response {
 /// Ends a blocking query as soon as its token changes, with the response that the client may see then.
 async fn serve_until_token_changes(api: &ConsulApi, endpoint: &Endpoint, mut request: Request) -> Response {
     let gate = api.control.gate();
-    let caller = gate.identify(request.credentials);
+    let caller = gate.identify_for(request.credentials, endpoint.scope_of(&request));
     tokio::select! {
         biased;
         () = caller.changed() => {}
         response = route(api, endpoint, &mut request) => return response,
     }
     request.params = request.params.without(&["index", "wait", "hash"]);
-    gate.load(request.credentials.identity).await;
+    gate.load_for(request.credentials.identity, caller.scope()).await;
     route(api, endpoint, &mut request).await
 }
 
@@ -367,7 +367,7 @@ fn refuse_method(request: &Request, method: &Method) -> Option<Response> {
 }
 
 async fn attempt(api: &ConsulApi, endpoint: &Endpoint, request: &mut Request) -> Response {
-    request.caller = api.control.gate().identify(request.credentials);
+    request.caller = api.control.gate().identify_for(request.credentials, endpoint.scope_of(request));
     if let Err(denied) = request.caller.check(endpoint.need, &request.argument) {
         return denied.into();
     }

@@ -69,7 +69,8 @@ async fn outcome(api: &ConsulApi, from: &str, fetch: Fetch) -> Outcome {
             let mut changed = watch.map(|watch| api.catalog.watch(watch));
             request.params = request.params.without(&["index", "wait", "hash"]);
             loop {
-                let caller = api.control.gate().authenticate(request.credentials).await;
+                let caller =
+                    api.control.gate().authenticate_for(request.credentials, access::Scope::Discovery).await;
                 match copy(api, request.clone()).await {
                     Outcome::Answer(body) if fetch.mode == Mode::Change(digest(&body)) => {}
                     outcome => return outcome,

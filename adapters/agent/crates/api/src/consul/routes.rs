@@ -7,6 +7,7 @@ use std::time::Duration;
 use http::Method;
 use tidings_agent_access::Need::{self, InHandler, Nothing, Read, ReadNamed, Sees, Write, WriteNamed};
 use tidings_agent_access::Resource::{Agent, Event, Node, Operator, Service};
+use tidings_agent_access::Scope::{self, Discovery, Recovery, Status};
 use tidings_agent_catalog::Watch;
 use tidings_agent_runtime::threads::bulk::Queue;
 use tidings_agent_web::request::Request;
@@ -18,6 +19,7 @@ use super::catalog::{self, coordinates, overview, registration};
 use super::parameters::{ACL, SEGMENT, Unsupported};
 use super::query::{self, execution};
 use super::{acl, acl_blocking, events, operator, raft, status, store, unsupported};
+use crate::control_api;
 
 type Handler = for<'a> fn(&'a ConsulApi, &'a Request) -> Pin<Box<dyn Future<Output = Response> + Send + 'a>>;
 
@@ -28,6 +30,8 @@ pub(super) struct Endpoint {
     pub(super) path: &'static str,
     /// The right that is checked before the handler runs.
     pub(super) need: Need,
+    /// Decides which tokens count while the store has no leader.
+    scope: Scope,
     pub(super) handler: Handler,
     /// The part of the catalog that the answer for this argument depends on. Clients can wait for a change of
     /// it, and the answer is cached until then.
@@ -73,6 +77,7 @@ macro_rules! route {
             method: $method,
             path: $path,
             need: $need,
+            scope: Scope::Full,
             handler: |api, request| Box::pin(async move { Response::from($handler(api, request).await) }),
             watched: None,
             scanned: None,
@@ -87,78 +92,107 @@ macro_rules! route {
 
 /// The first match wins, so a path must come before its prefixes.
 const ROUTES: &[Endpoint] = &[
-    route!(GET "/v1/agent/self", Read(Agent), agent::itself).scanning(node).for_operators().ignoring_dc(),
+    route!(GET "/v1/agent/self", Read(Agent), agent::itself)
+        .in_scope(Status)
+        .scanning(node)
+        .for_operators()
+        .ignoring_dc(),
     route!(GET "/v1/agent/version", Read(Agent), agent::version).ignoring_dc(),
     route!(GET "/v1/agent/host", Read(Operator), host::host).ignoring_dc(),
     route!(GET "/v1/agent/members", Sees(&[Node]), agent::members)
+        .in_scope(Discovery)
         .scanning(|_| Watch::Nodes)
         .ignoring_dc()
         .rejecting(SEGMENT),
     route!(GET "/v1/agent/overview", Sees(&[Node, Service]), overview_feed::overview)
+        .in_scope(Status)
         .scanning(|_| Watch::Checks)
         .crossing(POLLED),
     route!(GET "/v1/agent/problems", Sees(&[Node]), problems::problems)
+        .in_scope(Status)
         .scanning(|_| Watch::Nodes)
         .crossing(Crossing::Passed),
     route!(PUT "/v1/agent/join/*", Write(Agent), agent::join),
     route!(PUT "/v1/agent/leave", Write(Agent), agent::leave),
-    route!(PUT "/v1/agent/force-leave/*", Write(Operator), agent::force_leave),
+    route!(PUT "/v1/agent/force-leave/*", Write(Operator), agent::force_leave).in_scope(Recovery),
     route!(PUT "/v1/agent/reload", Write(Agent), agent::reload),
     route!(GET "/v1/agent/monitor", Read(Agent), agent::monitor).ignoring_dc(),
     route!(GET "/v1/agent/metrics", Read(Agent), metrics::metrics)
+        .in_scope(Status)
         .scanning(|_| Watch::Checks)
         .for_operators()
         .ignoring_dc(),
     route!(GET "/metrics", Read(Agent), metrics::prometheus)
+        .in_scope(Status)
         .scanning(|_| Watch::Checks)
         .for_operators()
         .ignoring_dc(),
     route!(GET "/v1/control", Nothing, control::operations),
     route!(ANY "/v1/control/*", InHandler, control::operate).scanning(|_| Watch::Nodes).for_operators(),
-    route!(PUT "/v1/agent/service/register", InHandler, services::register_service),
-    route!(PUT "/v1/agent/service/deregister/*", InHandler, services::deregister_service),
-    route!(PUT "/v1/agent/service/maintenance/*", InHandler, services::maintain_service),
-    route!(GET "/v1/agent/service/*", InHandler, services::service).ignoring_dc(),
-    route!(GET "/v1/agent/services", Sees(&[Service]), services::services).scanning(node).ignoring_dc(),
-    route!(PUT "/v1/agent/maintenance", Write(Node), services::maintain_node),
-    route!(PUT "/v1/agent/check/register", InHandler, services::register_check),
-    route!(PUT "/v1/agent/check/deregister/*", InHandler, services::deregister_check),
-    route!(PUT "/v1/agent/check/pass/*", InHandler, services::pass_check),
-    route!(PUT "/v1/agent/check/warn/*", InHandler, services::warn_check),
-    route!(PUT "/v1/agent/check/fail/*", InHandler, services::fail_check),
-    route!(PUT "/v1/agent/check/update/*", InHandler, services::update_check),
-    route!(GET "/v1/agent/checks", Sees(&[Service]), services::checks).ignoring_dc(),
-    route!(GET "/v1/agent/health/service/id/*", InHandler, services::health_by_id).ignoring_dc(),
+    route!(PUT "/v1/agent/service/register", InHandler, services::register_service).in_scope(Discovery),
+    route!(PUT "/v1/agent/service/deregister/*", InHandler, services::deregister_service).in_scope(Discovery),
+    route!(PUT "/v1/agent/service/maintenance/*", InHandler, services::maintain_service).in_scope(Discovery),
+    route!(GET "/v1/agent/service/*", InHandler, services::service).in_scope(Discovery).ignoring_dc(),
+    route!(GET "/v1/agent/services", Sees(&[Service]), services::services)
+        .in_scope(Discovery)
+        .scanning(node)
+        .ignoring_dc(),
+    route!(PUT "/v1/agent/maintenance", Write(Node), services::maintain_node).in_scope(Discovery),
+    route!(PUT "/v1/agent/check/register", InHandler, services::register_check).in_scope(Discovery),
+    route!(PUT "/v1/agent/check/deregister/*", InHandler, services::deregister_check).in_scope(Discovery),
+    route!(PUT "/v1/agent/check/pass/*", InHandler, services::pass_check).in_scope(Discovery),
+    route!(PUT "/v1/agent/check/warn/*", InHandler, services::warn_check).in_scope(Discovery),
+    route!(PUT "/v1/agent/check/fail/*", InHandler, services::fail_check).in_scope(Discovery),
+    route!(PUT "/v1/agent/check/update/*", InHandler, services::update_check).in_scope(Discovery),
+    route!(GET "/v1/agent/checks", Sees(&[Service]), services::checks).in_scope(Discovery).ignoring_dc(),
+    route!(GET "/v1/agent/health/service/id/*", InHandler, services::health_by_id)
+        .in_scope(Discovery)
+        .ignoring_dc(),
     route!(GET "/v1/agent/health/service/name/*", ReadNamed(Service), services::health_by_name)
+        .in_scope(Discovery)
         .scanning(node)
         .ignoring_dc(),
     route!(GET "/v1/catalog/datacenters", Nothing, catalog::datacenters).ignoring_dc(),
     route!(GET "/v1/catalog/nodes", Sees(&[Node]), catalog::nodes)
+        .in_scope(Discovery)
         .watching(|_| Watch::Nodes)
         .crossing(WATCHED),
     route!(GET "/v1/catalog/services", Sees(&[Service]), catalog::services)
+        .in_scope(Discovery)
         .watching(|_| Watch::Services)
         .crossing(WATCHED),
     route!(GET "/v1/catalog/service/*", Sees(&[Service, Node]), catalog::service)
+        .in_scope(Discovery)
         .watching(service)
         .crossing(WATCHED),
-    route!(GET "/v1/catalog/node/*", Sees(&[Node]), catalog::node).watching(node).crossing(WATCHED),
+    route!(GET "/v1/catalog/node/*", Sees(&[Node]), catalog::node)
+        .in_scope(Discovery)
+        .watching(node)
+        .crossing(WATCHED),
     route!(GET "/v1/catalog/node-services/*", Sees(&[Node]), catalog::node_services)
+        .in_scope(Discovery)
         .watching(node)
         .crossing(WATCHED),
     route!(PUT "/v1/catalog/register", InHandler, registration::register),
     route!(PUT "/v1/catalog/deregister", InHandler, registration::deregister),
     route!(GET "/v1/health/services", Sees(&[Service]), overview::services)
+        .in_scope(Discovery)
         .scanning(|_| Watch::Checks)
         .crossing(POLLED),
-    route!(GET "/v1/health/node/*", Sees(&[Node]), catalog::health_node).watching(node).crossing(WATCHED),
+    route!(GET "/v1/health/node/*", Sees(&[Node]), catalog::health_node)
+        .in_scope(Discovery)
+        .watching(node)
+        .crossing(WATCHED),
     route!(GET "/v1/health/checks/*", Sees(&[Service, Node]), catalog::health_of_service)
+        .in_scope(Discovery)
         .watching(service)
         .crossing(WATCHED),
     route!(GET "/v1/health/state/*", Sees(&[Node]), catalog::health_state)
+        .in_scope(Discovery)
         .watching(|_| Watch::Checks)
         .crossing(WATCHED),
     route!(GET "/v1/health/service/*", Sees(&[Service, Node]), catalog::health_service)
+        .in_scope(Discovery)
         .watching(service)
         .crossing(WATCHED),
     route!(PUT "/v1/event/fire/*", WriteNamed(Event), events::fire),
@@ -168,17 +202,19 @@ const ROUTES: &[Endpoint] = &[
     route!(ANY "/v1/status/ready", Nothing, status::ready),
     route!(ANY "/v1/status/replica", Nothing, status::replica),
     route!(ANY "/v1/status/redundancy", Nothing, status::redundancy),
-    route!(GET "/v1/operator/raft/configuration", Read(Operator), raft::configuration),
-    route!(GET "/v1/operator/autopilot/health", Read(Operator), raft::health),
+    route!(GET "/v1/operator/raft/configuration", Read(Operator), raft::configuration).in_scope(Status),
+    route!(GET "/v1/operator/autopilot/health", Read(Operator), raft::health).in_scope(Status),
     route!(ANY "/v1/operator/autopilot/configuration", InHandler, operator::autopilot),
     route!(DELETE "/v1/operator/raft/peer", Write(Operator), operator::remove_peer),
     route!(POST "/v1/operator/raft/transfer-leader", Write(Operator), operator::transfer_leader),
     route!(ANY "/v1/operator/keyring", InHandler, keyring::keyring),
     route!(GET "/v1/coordinate/nodes", Sees(&[Node]), coordinates::nodes)
+        .in_scope(Discovery)
         .scanning(|_| Watch::Nodes)
         .crossing(SELDOM)
         .rejecting(SEGMENT),
     route!(GET "/v1/coordinate/node/*", ReadNamed(Node), coordinates::node)
+        .in_scope(Discovery)
         .scanning(|_| Watch::Nodes)
         .crossing(SELDOM)
         .rejecting(SEGMENT),
@@ -250,6 +286,24 @@ impl Endpoint {
     const fn rejecting(mut self, unsupported: &'static [Unsupported]) -> Endpoint {
         self.unsupported = unsupported;
         self
+    }
+
+    const fn in_scope(mut self, scope: Scope) -> Endpoint {
+        self.scope = scope;
+        self
+    }
+
+    pub(super) fn is_control(&self) -> bool {
+        self.path == "/v1/control/*"
+    }
+
+    pub(super) fn scope_of(&self, request: &Request) -> Scope {
+        match self.path {
+            _ if self.stored => tidings_agent_store::request::scope_of(request),
+            _ if self.is_control() => control_api::scope_of(&request.argument),
+            "/v1/query/*" if execution::is_execution(request) => Discovery,
+            _ => self.scope,
+        }
     }
 
     /// How this request crosses to another datacenter. Of prepared queries only the execution does.

@@ -1,10 +1,10 @@
 //! Passes requests for keys, sessions, transactions and backups to the store.
 
-use tidings_agent_access::{Caller, Denied, Level, Need, Resource};
+use tidings_agent_access::{Caller, Denied, Level, Need, Resource, Scope};
 use tidings_agent_acl::Acls;
 use tidings_agent_runtime::task::boxed;
 use tidings_agent_store::api::audited;
-use tidings_agent_store::request::{KEYS, QUERIES, SNAPSHOT, StoreRequest, Subject};
+use tidings_agent_store::request::{KEYS, QUERIES, SNAPSHOT, StoreRequest, Subject, scope_of};
 use tidings_agent_store::serve::Extension;
 use tidings_agent_store::transaction::Transaction;
 use tidings_agent_store::{ApiError, StoreBackend, StoreError};
@@ -24,7 +24,7 @@ pub(super) async fn call(api: &ConsulApi, http: &Request) -> Result<Response, Ap
         return call_store(api, http).await;
     }
     // Unknown secrets must not reach the store, and a revoked token must not find a leader that still accepts it.
-    let caller = gate.identify(http.credentials);
+    let caller = gate.identify_for(http.credentials, scope_of(http));
     if let Err(denied) = caller.check(Need::InHandler, "") {
         return audited(api.name(), &caller, http, Err(denied.into()));
     }
@@ -128,7 +128,7 @@ impl Extension for ConsulApi {
                 return boxed(self.acls.execute(backend, &http)).await;
             }
             if http.path != QUERIES {
-                backend.load_token(self.control.gate(), http.credentials.identity).await;
+                backend.load_token(self.control.gate(), http.credentials.identity, Scope::Full).await;
             }
             if let Subject::CatalogTransaction(transaction) = &request.subject {
                 return catalog_transaction(self, &http, transaction).await;

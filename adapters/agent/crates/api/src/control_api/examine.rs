@@ -83,7 +83,12 @@ pub(crate) async fn run(operator: Operator, _request: Request) -> Result<DoctorR
 /// The findings about the configuration of this agent and its peers, which need no probes.
 pub(crate) fn of_configuration(operator: &Operator) -> impl Iterator<Item = Finding> {
     let control = &operator.control;
-    let mismatches = [access::finding(control), settings::datacenter(control), settings::etcd(control)];
+    let mismatches = [
+        access::finding(control),
+        access::stale_tokens(control),
+        settings::datacenter(control),
+        settings::etcd(control),
+    ];
     mismatches.into_iter().flatten().chain(operator.local.findings(&control.node().config().name))
 }
 

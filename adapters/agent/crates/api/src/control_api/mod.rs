@@ -32,6 +32,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tidings_agent_access::Need::{self, InHandler, Read, Sees, Write};
 use tidings_agent_access::Resource::{self, Agent, Keyring, Node, Service};
+use tidings_agent_access::Scope;
 use tokio::sync::oneshot;
 
 pub use self::keys::Report as KeyReport;
@@ -133,6 +134,17 @@ const OPERATIONS: &[Operation] = &[
 /// All operations, sorted by name.
 pub(crate) fn all() -> &'static [Operation] {
     OPERATIONS
+}
+
+/// The scope that a token needs for an operation, or for the RPC command of that name.
+pub(crate) fn scope_of(name: &str) -> Scope {
+    match name {
+        "datacenters" | "get-coordinate" | "list-microapps" | "list-routers" | "members"
+        | "members-filtered" | "versions" => Scope::Discovery,
+        "examine" | "reload-status" | "stats" | "store-status" | "traffic" => Scope::Status,
+        "force-leave" | "remove" => Scope::Recovery,
+        _ => Scope::Full,
+    }
 }
 
 pub fn find(name: &str) -> Result<&'static Operation, OperationError> {

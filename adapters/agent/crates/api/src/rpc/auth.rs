@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use tidings_agent_access::{Credentials, Denied, Identity, Mode, Need, Proof};
+use tidings_agent_access::{Credentials, Denied, Identity, Mode, Need, Proof, Scope};
 use tidings_agent_runtime::log::Level;
 use tidings_agent_runtime::util::text::constant_time_eq;
 use tidings_client::protocol::error_text;
@@ -121,7 +121,7 @@ impl Connection<'_> {
         }
         let gate = self.shared.control.gate();
         let identity = Identity::Proof(Proof::of(&key));
-        let caller = gate.identify(Credentials { identity, ..self.credentials });
+        let caller = gate.identify_for(Credentials { identity, ..self.credentials }, Scope::Discovery);
         if caller.token().is_some() {
             self.admit(Admission::Token, identity);
             return self.respond(seq, "");

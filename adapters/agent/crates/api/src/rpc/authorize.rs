@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use tidings_agent_access::Need::{self, InHandler, Nothing, Read, Write};
 use tidings_agent_access::Resource::Agent;
-use tidings_agent_access::{Caller, Denied, Identity};
+use tidings_agent_access::{Caller, Denied, Identity, Scope};
 use tidings_client::protocol::{
     CallResponse, Command, Coordinate, CoordinateResponse, JoinResponse, KeyResponse, Message as _, Request,
     Router, StatsResponse,
@@ -45,7 +45,6 @@ impl Connection<'_> {
         if need == Nothing {
             return self.execute(seq, request);
         }
-        self.caller = self.shared.control.gate().identify(self.credentials);
         let name = match &request {
             Request::Event(body) => body.name.clone(),
             Request::Query(body) => body.name.clone(),
@@ -54,6 +53,8 @@ impl Connection<'_> {
             Request::Call(body) => body.name.clone(),
             _ => String::new(),
         };
+        let scope = control_api::scope_of(if command == Command::Call { &name } else { command.as_str() });
+        self.caller = self.shared.control.gate().identify_for(self.credentials, scope);
         if matches!(self.admission, Admission::NextKey(_)) && command != Command::Reload {
             self.respond(seq, KEY_NOT_IN_EFFECT);
             self.append(&empty_body(command));
@@ -113,7 +114,7 @@ impl Connection<'_> {
         if !self.is_admitted() {
             return Ok(None);
         }
-        if self.caller.is_outdated() {
+        if self.caller.is_outdated() || self.caller.scope() != Scope::Full {
             self.caller = self.shared.control.gate().identify(self.credentials);
         }
         let allowed = match &record {

@@ -7,7 +7,7 @@ use http::{Method, StatusCode};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use tidings_agent_access::{Credentials, Identity, Level, Resource};
+use tidings_agent_access::{Credentials, Identity, Level, Resource, Scope};
 use tidings_agent_runtime::threads::bulk;
 use tidings_agent_store::forward::{read_answer, write_request_as};
 use tidings_agent_web::params::Params;
@@ -116,7 +116,7 @@ impl Lookups {
 
     /// Whether this agent's ACLs hide some of the requested data from the client. A datacenter without ACLs would show it all.
     fn is_restricted(&self, request: &Request) -> bool {
-        let caller = self.gate.identify(request.credentials);
+        let caller = self.gate.identify_for(request.credentials, Scope::Discovery);
         let kinds: &[Resource] = match &*request.path {
             OVERVIEW => &[Resource::Node, Resource::Service, Resource::Event],
             path if path.starts_with("/v1/status/") => &[],

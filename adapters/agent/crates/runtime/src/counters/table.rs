@@ -216,6 +216,8 @@ const SECTIONS: &[(&str, &[Row])] = &[
         ("serf.coordinate.rejected", Counter, "coordinates", "Network coordinates from other members that were rejected as invalid"),
     ]),
     ("Access control", &[
+        ("access.cache.age.seconds", Gauge, "seconds",
+            "Time since the store last confirmed this agent's tokens, normally at most 10 s. Reported only with the ACL API"),
         ("access.allowed", Counter, "requests", "Requests allowed by ACLs. Reported only if `access` is configured"),
         ("access.refused", Counter, "requests",
             "Requests denied because the token lacked a required permission. Reported only if `access` is configured"),

@@ -19,7 +19,7 @@ use tidings_agent_web::request::Request;
 use tidings_agent_web::response::Response;
 
 use self::call::{Call, Context};
-use super::request::{StoreRequest, Subject};
+use super::request::{StoreRequest, Subject, scope_of};
 use super::{ApiError, StoreBackend, StoreError};
 
 pub(super) async fn execute(
@@ -27,12 +27,13 @@ pub(super) async fn execute(
     backend: &Arc<StoreBackend>,
     request: &StoreRequest<'_>,
 ) -> Result<Response, ApiError> {
-    backend.load_token(&agent.gate, request.http.credentials.identity).await;
-    let mut caller = agent.gate.identify(request.http.credentials);
+    let scope = scope_of(&request.http);
+    backend.load_token(&agent.gate, request.http.credentials.identity, scope).await;
+    let mut caller = agent.gate.identify_for(request.http.credentials, scope);
     let mut result = handle(&Call { agent, backend, caller: &caller, wait: request.wait }, request).await;
     // The ACLs were reloaded while the query waited.
     if request.wait.is_some() && result.is_ok() && caller.is_outdated() {
-        caller = agent.gate.authenticate(request.http.credentials).await;
+        caller = agent.gate.authenticate_for(request.http.credentials, scope).await;
         result = handle(&Call { agent, backend, caller: &caller, wait: None }, request).await;
     }
     audited(agent.name(), &caller, &request.http, result)

@@ -18,11 +18,11 @@ use crate::tracker::{Location, StoreState, StoreTracker};
 /// The parameter that asks a replica to read its own copy.
 pub(crate) const OWN_COPY: &str = "store-copy";
 /// Time for one replica to accept a read, which takes two round trips.
-const ACCEPT_TIMEOUT: Duration = Duration::from_millis(750);
+pub(crate) const ACCEPT_TIMEOUT: Duration = Duration::from_millis(750);
 /// For this agent's own replica, the timeout includes the work.
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(300);
 /// A blocking query stays with the leader's successor if there is one within this time.
-pub(super) const FAILOVER_TIME: Duration = Duration::from_secs(2);
+pub(crate) const FAILOVER_TIME: Duration = Duration::from_secs(2);
 
 /// Waits until there has been no leader for [`FAILOVER_TIME`].
 pub(super) async fn lasting_outage(tracker: &StoreTracker) {

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use http::StatusCode;
 use percent_encoding::percent_decode_str;
 use serde::Deserialize;
-use tidings_agent_access::{Caller, Credentials, Level, Resource};
+use tidings_agent_access::{Caller, Credentials, Level, Resource, Scope};
 use tidings_agent_runtime::threads::bulk;
 use tidings_agent_web::params::Params;
 use tidings_agent_web::request::Request;
@@ -195,7 +195,7 @@ impl Forwarder {
             return None;
         }
         let response = read_answer(&known.response).ok()?;
-        let caller = self.0.gate.identify(request.credentials);
+        let caller = self.0.gate.identify_for(request.credentials, Scope::Status);
         if !bulk::run_now_if(response.body.exceeds(bulk::BYTES), || may_read(&caller, request, &response)) {
             return None;
         }

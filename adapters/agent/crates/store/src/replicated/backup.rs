@@ -8,6 +8,10 @@ use crate::reads::Snapshot;
 use crate::types::offload;
 
 impl Replicated {
+    pub(crate) fn is_distrusted(&self) -> bool {
+        self.replica.is_distrusted()
+    }
+
     pub async fn read_files(&self) -> Option<Snapshot> {
         if self.replica.is_distrusted() {
             return None;

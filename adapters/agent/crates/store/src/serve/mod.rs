@@ -21,7 +21,7 @@ use crate::forward::limits::{CHANNELS_MAX, waiting_max, watches_max};
 use crate::forward::replica_reads::OWN_COPY;
 use crate::forward::{STORE_ID, leader_search, write_answer};
 use crate::replicated::Replicated;
-use crate::request::{StoreRequest, Subject};
+use crate::request::{StoreRequest, Subject, TOKENS};
 use crate::service::StoreService;
 use crate::tls::Reply;
 use crate::{ApiError, StoreBackend, StoreError, api};
@@ -161,7 +161,7 @@ impl StoreServer {
 }
 
 fn reads_own_copy(request: &StoreRequest<'_>) -> bool {
-    request.is_stale && request.http.params.has(OWN_COPY)
+    (request.is_stale || request.http.path == TOKENS) && request.http.params.has(OWN_COPY)
 }
 
 /// Why a request is not executed. The text goes to the other agent.

@@ -59,6 +59,8 @@ async fn collect(api: &ConsulApi, caller: &Caller) -> Vec<Family> {
     gauges.extend(validity.map(|it| {
         ("tls.certificate.expiry.timestamp.seconds", it.not_after.timestamp().try_into().unwrap_or(0))
     }));
+    let gate = api.control.gate();
+    gauges.extend(gate.has_api().then(|| ("access.cache.age.seconds", gate.cache().age().as_secs())));
     let [wan_gauges, wan_counters] = api.federation.metrics();
     gauges.extend(wan_gauges);
     let counters = counters::counters(&core).chain(api.dns_counts.named()).chain(wan_counters);

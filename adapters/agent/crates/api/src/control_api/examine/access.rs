@@ -1,4 +1,6 @@
-//! The finding for agents whose ACLs differ. The same token then gets different decisions, depending on the agent.
+//! Findings about ACLs.
+
+use std::time::Duration;
 
 use tidings_agent_access::{Mode, RuleGroup, hosts_by_rules};
 use tidings_agent_member::control::Control;
@@ -6,6 +8,20 @@ use tidings_agent_store::tracker::{Location, StoreState};
 
 use super::finding::{Finding, abridged};
 
+/// Longer than an election, and than the interval at which an idle agent asks the store.
+const CACHE_AGE_MAX: Duration = Duration::from_secs(30);
+
+pub(super) fn stale_tokens(control: &Control) -> Option<Finding> {
+    let (gate, age) = (control.gate(), control.gate().cache().age());
+    (gate.has_api() && gate.cache().has_outage() && age >= CACHE_AGE_MAX).then(|| {
+        let effect = if gate.options().denies_when_down { "none of them work" } else { "revoked ones may still work" };
+        let seen = format!("The store has not confirmed this agent's tokens for {} s, so {effect} here.", age.as_secs());
+        let advice = "Check that the store has a leader, and that this agent can reach it. The agent's log has the error.";
+        Finding::new("tokens-stale", vec![control.node().config().name.clone()], seen, advice)
+    })
+}
+
+/// If the agents' ACLs differ, the same token gets different decisions.
 pub(super) fn finding(control: &Control) -> Option<Finding> {
     let groups = hosts_by_rules(control.node());
     let (_largest, others) = groups.split_first().filter(|(_, others)| !others.is_empty())?;
