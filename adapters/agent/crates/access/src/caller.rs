@@ -20,6 +20,7 @@ use super::rights::Rights;
 use super::rules::{Level, Resource};
 use super::scope::Scope;
 use super::secret::{Credentials, Identity};
+use super::servers::ServerAcls;
 use super::tokens::{ANONYMOUS, Token, Tokens};
 
 /// Characters of a client's text in a refusal or a line of the log.
@@ -69,6 +70,8 @@ pub struct Caller {
     credentials: Credentials,
     /// The kind of its request.
     scope: Scope,
+    /// `Off` if the agent has rules.
+    server_acls: ServerAcls,
     /// `None`: the agent has no rules.
     authorization: Option<Arc<Authorization>>,
 }
@@ -136,7 +139,20 @@ impl Caller {
                 blind_to: OnceLock::new(),
             })
         });
-        Caller { gate: Some(gate), credentials, scope, authorization }
+        let mut caller =
+            Caller { gate: Some(gate), credentials, scope, authorization, server_acls: ServerAcls::Off };
+        caller.server_acls = caller.current_server_acls();
+        caller
+    }
+
+    fn current_server_acls(&self) -> ServerAcls {
+        let applies = self.authorization.is_none() && self.credentials.identity != Identity::Host;
+        self.gate.as_ref().filter(|_| applies).map(Gate::server_acls).unwrap_or_default()
+    }
+
+    /// Whether the request would bypass the servers' ACLs. As in Consul, the agent itself can still be controlled.
+    pub fn bypasses_servers(&self) -> bool {
+        self.server_acls.refuses(self.scope)
     }
 
     /// For a stream, before each record: takes over the rules in force, and returns whether they still allow it.
@@ -152,6 +168,7 @@ impl Caller {
         self.gate.as_ref().is_some_and(|gate| gate.generation() != generation)
             || self.authorization.as_ref().is_some_and(|it| it.token.has_expired())
             || self.cached().is_some_and(CachedToken::is_replaced)
+            || self.current_server_acls() != self.server_acls
     }
 
     /// Waits until [`is_outdated`](Self::is_outdated) reflects the store's changes up to `index`.
@@ -287,6 +304,11 @@ impl Caller {
     /// # Errors
     /// The secret is not valid, or the right is lacking.
     pub fn check(&self, need: Need, name: &str) -> Result<(), Denied> {
+        if self.bypasses_servers()
+            && !matches!(need, Need::Nothing | Need::Read(Resource::Agent) | Need::Write(Resource::Agent))
+        {
+            return Err(ServerAcls::refusal());
+        }
         if need != Need::Nothing && self.is_rejected() {
             self.unavailable().map_or(Ok(()), Err)?;
             let is_guessing = self.gate.as_ref().is_some_and(|gate| gate.is_guessing(self.credentials.from));
@@ -324,6 +346,9 @@ impl Caller {
     pub fn require(&self, level: Level, resource: Resource, name: impl AsRef<[u8]>) -> Result<(), Denied> {
         let (kind, word) = (resource.as_str(), level.as_str());
         match self.may(level, resource, &name) {
+            true if resource == Resource::Keyring && self.server_acls == ServerAcls::Unknown => {
+                Err(ServerAcls::keyring_refusal())
+            }
             true => Ok(()),
             false if resource.has_names() => {
                 // A handler may have taken the spelling from the catalog, which would show that the name exists.

@@ -18,6 +18,7 @@ use super::rights::Rights;
 use super::rules::{self, Resource, Rule};
 use super::scope::Scope;
 use super::secret::{Credentials, Hash, Identity, Proof};
+use super::servers::ServerAcls;
 use super::tokens::{Options, TokenSpec, Tokens};
 
 /// Unknown secrets from one address in [`GUESS_WINDOW`].
@@ -77,6 +78,7 @@ struct Inner {
     agent_tokens: Mutex<AgentTokens>,
     recovery_token: Mutex<Option<Arc<CachedToken>>>,
     data_dir_token: Mutex<Option<Arc<CachedToken>>>,
+    server_acls: Mutex<ServerAcls>,
     cache: TokenCache,
     /// A copy of [`Options::has_api`] that needs no lock.
     has_api: AtomicBool,
@@ -98,6 +100,7 @@ impl Gate {
             agent_tokens: Mutex::default(),
             recovery_token: Mutex::default(),
             data_dir_token: Mutex::default(),
+            server_acls: Mutex::default(),
             cache: TokenCache::default(),
             has_api: AtomicBool::new(false),
             is_gossip_encrypted: AtomicBool::new(false),
@@ -251,6 +254,14 @@ impl Gate {
             }
             _ => credentials,
         }
+    }
+
+    pub fn server_acls(&self) -> ServerAcls {
+        *lock(&self.0.server_acls)
+    }
+
+    pub fn set_server_acls(&self, acls: ServerAcls) {
+        *lock(&self.0.server_acls) = acls;
     }
 
     pub fn set_hosts(&self, hosts: Vec<String>) {

@@ -13,6 +13,7 @@
 //! | `tokens` | the policies and tokens of a configuration |
 //! | `cache` | the tokens that were loaded from the store |
 //! | `scope` | what a token counts for during an outage |
+//! | `servers` | limits a client that has no ACLs, although its servers do |
 //! | `gate` | the tokens in force; counters, the log, and the limit on unknown secrets |
 //! | `caller` | the questions that handlers put about one request |
 //! | `digest` | the hash by which agents compare their ACLs |
@@ -30,6 +31,7 @@ mod rights;
 pub mod rules;
 mod scope;
 mod secret;
+mod servers;
 mod tokens;
 
 pub use self::caller::{Caller, Denied, Need};
@@ -42,6 +44,7 @@ pub use self::rights::Rights;
 pub use self::rules::{Level, Resource, Rule};
 pub use self::scope::Scope;
 pub use self::secret::{Credentials, Hash, Identity, Proof, ProofCache, SECRET_MAX, sha256};
+pub use self::servers::ServerAcls;
 pub use self::tokens::{
     ANONYMOUS, GLOBAL_MANAGEMENT, HTTP_TOKEN, LIFETIME_MAX, Options, POLICY_RULES_MAX, TOKEN_POLICIES_MAX,
     Token, TokenSpec, Tokens, WITHOUT_SECRET, check_name, identity_rules, management_rules,

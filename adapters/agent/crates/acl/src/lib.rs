@@ -9,6 +9,7 @@
 //! | `validate` | the checks of a write that need no store |
 //! | `jwt`, `binding` | verifies a JWT, and turns its claims into permissions |
 //! | `resolve`, `follow`, `compile` | how the other agents fill their caches, keep them current, and get through outages |
+//! | `server_acls` | tells a client without ACLs whether its servers have them |
 //! | `cleanup` | deletes expired tokens |
 //! | `agent_tokens` | `/v1/agent/token/` |
 //!
@@ -35,6 +36,7 @@ mod records;
 mod resolve;
 mod revision;
 mod route;
+pub mod server_acls;
 mod service;
 mod tokens;
 pub mod validate;

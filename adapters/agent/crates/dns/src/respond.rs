@@ -127,7 +127,8 @@ impl Responder {
         let later = |request, known| Response::Later(PendingQuestion { request, transport, client, known });
         let Some((outcome, missing)) = found else { return (later(request, Resolution::Large), None) };
         super::authorize::record(caller, &request.name);
-        let is_unchecked = caller.is_rejected() && caller.unavailable().is_some();
+        let is_unchecked =
+            caller.is_rejected() && caller.unavailable().is_some() || caller.bypasses_servers();
         match outcome {
             // Resolvers would cache the claim that a name does not exist.
             Outcome::Reply(_) if is_unchecked => {

@@ -368,7 +368,13 @@ fn refuse_method(request: &Request, method: &Method) -> Option<Response> {
 
 async fn attempt(api: &ConsulApi, endpoint: &Endpoint, request: &mut Request) -> Response {
     request.caller = api.control.gate().identify_for(request.credentials, endpoint.scope_of(request));
-    if let Err(denied) = request.caller.check(endpoint.need, &request.argument) {
+    // Each operation checks its own permission, and those on the agent itself need no server.
+    let need = if request.caller.bypasses_servers() && endpoint.is_control() {
+        Need::Nothing
+    } else {
+        endpoint.need
+    };
+    if let Err(denied) = request.caller.check(need, &request.argument) {
         return denied.into();
     }
     // The order of a list would show that the node exists, and where.

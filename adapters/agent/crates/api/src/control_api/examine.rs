@@ -85,6 +85,7 @@ pub(crate) fn of_configuration(operator: &Operator) -> impl Iterator<Item = Find
     let control = &operator.control;
     let mismatches = [
         access::finding(control),
+        access::missing_acls(control),
         access::stale_tokens(control),
         settings::datacenter(control),
         settings::etcd(control),

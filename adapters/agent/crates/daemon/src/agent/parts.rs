@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 use tidings_agent_acl::agent_tokens::Overrides;
+use tidings_agent_acl::server_acls::ServerAclWatch;
 use tidings_agent_api::blued;
 use tidings_agent_api::consul::{self, MemberRequests};
 use tidings_agent_api::control_api::Operator;
@@ -59,6 +60,7 @@ pub(super) struct BoundParts {
     store: OpenStore,
     store_tls: Policy,
     agent_tokens: Overrides,
+    server_acls: Option<ServerAclWatch>,
     /// Taken by the agent's `Federation`.
     pub(super) gateway: Option<Gateway>,
     members: MemberRequests,
@@ -89,6 +91,7 @@ impl BoundParts {
         let rest = registry.rest.as_ref().map(|rest| blued::Bound::build(rest, core)).transpose();
         let rest = rest.map_err(StartError::listen(Interface::Rest))?;
         let dns = bind_dns(registry)?;
+        let server_acls = ServerAclWatch::load(registry, log);
         let (writer, members) = persist::restore(config, data.as_ref(), core, options, log)?;
         data.iter().for_each(|data| data.record_datacenter(&registry.datacenter, log));
         let store = OpenStore::build(config, data.as_ref(), log)?;
@@ -126,6 +129,7 @@ impl BoundParts {
                 store,
                 store_tls,
                 agent_tokens,
+                server_acls,
                 gateway,
                 members: requests,
                 checks,
@@ -179,6 +183,13 @@ impl BoundParts {
         let known_store = registry.data_dir.as_ref().map(|dir| dir.join(tracker::FILE));
         let (store, single, dev) = (parts.store.as_ref(), self.store.single, self.store.dev);
         parts.tasks.spawn(task::boxed(control.track_store(catalog.clone(), store, single, dev, known_store)));
+        if let Some(watch) = self.server_acls {
+            parts.tasks.spawn(task::boxed(watch.start(
+                control.gate().clone(),
+                catalog.clone(),
+                control.store().clone(),
+            )));
+        }
         // A replica announces its store once it has read its files.
         if parts.replica().is_none() {
             announce(control, control.store().hosted().as_ref(), None).await;

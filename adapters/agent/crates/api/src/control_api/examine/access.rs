@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tidings_agent_access::{Mode, RuleGroup, hosts_by_rules};
+use tidings_agent_access::{Mode, RuleGroup, ServerAcls, hosts_by_rules};
 use tidings_agent_member::control::Control;
 use tidings_agent_store::tracker::{Location, StoreState};
 
@@ -19,6 +19,26 @@ pub(super) fn stale_tokens(control: &Control) -> Option<Finding> {
         let advice = "Check that the store has a leader, and that this agent can reach it. The agent's log has the error.";
         Finding::new("tokens-stale", vec![control.node().config().name.clone()], seen, advice)
     })
+}
+
+pub(super) fn missing_acls(control: &Control) -> Option<Finding> {
+    let (Mode::Off, ServerAcls::Enforced { keeps_discovery }) =
+        (control.gate().mode(), control.gate().server_acls())
+    else {
+        return None;
+    };
+    let effect = if keeps_discovery {
+        "anyone can look up and register services here"
+    } else {
+        "it refuses lookups and registrations"
+    };
+    let seen = format!("The servers enforce ACLs, but this agent has none, so {effect}.");
+    Some(Finding::new(
+        "acls-missing",
+        vec![control.node().config().name.clone()],
+        seen,
+        format!("{}.", ServerAcls::ADVICE),
+    ))
 }
 
 /// If the agents' ACLs differ, the same token gets different decisions.

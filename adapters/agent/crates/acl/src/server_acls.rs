@@ -1,0 +1,120 @@
+//! Finds out whether the servers of a client in Consul mode enforce ACLs, and remembers it. Any member can forge gossip,
+//! so only an operator can undo that.
+
+use std::path::PathBuf;
+use std::time::Duration;
+use std::{fs, io};
+
+use serde::{Deserialize, Serialize};
+use tidings_agent_access::{Gate, Mode, ServerAcls, announced_mode};
+use tidings_agent_catalog::LiveCatalog;
+use tidings_agent_config::RegistryConfig;
+use tidings_agent_runtime::log::Log;
+use tidings_agent_runtime::util::errors::FileError;
+use tidings_agent_runtime::util::files;
+use tidings_agent_store::tracker::{Location, StoreTracker};
+use tidings_agent_web::response::written;
+use tokio::time::timeout;
+
+const FILE: &str = "server-acls.json";
+/// A reload on a server can turn on its ACLs without any change to the store.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The content of the file.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Memory {
+    is_enforced: bool,
+    /// See [`ServerAcls::Enforced`].
+    keeps_discovery: bool,
+}
+
+pub struct ServerAclWatch {
+    path: PathBuf,
+    memory: Memory,
+    saved: Option<Memory>,
+}
+
+fn warn_unsaved(log: &Log, error: &FileError) {
+    log.warn("access", format_args!("Failed to record whether the servers enforce ACLs: {error}"));
+}
+
+impl ServerAclWatch {
+    /// `None` unless the agent is a client without ACLs. Call it before `registrations.log` is created.
+    pub fn load(config: &RegistryConfig, log: &Log) -> Option<ServerAclWatch> {
+        let dir = config.data_dir.as_ref().filter(|_| config.consul.is_on && !config.consul.is_server)?;
+        let (path, has_acls) = (dir.join(FILE), config.access.tokens.is_some());
+        let read = fs::read(&path).and_then(|json| serde_json::from_slice(&json).map_err(io::Error::other));
+        let memory = match &read {
+            _ if has_acls => Memory::default(),
+            Ok(memory) => *memory,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                Memory { is_enforced: false, keeps_discovery: dir.join("registrations.log").exists() }
+            }
+            Err(error) => {
+                log.warn("access", format_args!("Ignoring {}: {error}", path.display()));
+                Memory::default()
+            }
+        };
+        let is_saved = read.ok() == Some(memory)
+            || files::replace_now(&path, &written(&memory))
+                .inspect_err(|error| warn_unsaved(log, error))
+                .is_ok();
+        (!has_acls).then_some(ServerAclWatch { path, memory, saved: is_saved.then_some(memory) })
+    }
+
+    /// Applies what the agent remembers. The returned future follows the servers.
+    pub fn start(
+        mut self,
+        gate: Gate,
+        catalog: LiveCatalog,
+        tracker: StoreTracker,
+    ) -> impl Future<Output = ()> {
+        gate.set_server_acls(self.or_enforced(ServerAcls::Unknown));
+        async move {
+            let (mut changes, mut is_failing) = (tracker.changes(), false);
+            while !self.saved.is_some_and(|it| it.is_enforced) {
+                let _ = timeout(POLL_INTERVAL, changes.changed()).await;
+                if !self.memory.is_enforced
+                    && let Some(is_enforced) = servers_enforce(&catalog, &tracker)
+                {
+                    self.memory =
+                        Memory { is_enforced, keeps_discovery: self.memory.keeps_discovery || !is_enforced };
+                    gate.set_server_acls(self.or_enforced(ServerAcls::Off));
+                }
+                if self.saved != Some(self.memory) {
+                    match files::replace(self.path.clone(), serde_json::json!(self.memory).to_string()).await
+                    {
+                        Ok(()) => self.saved = Some(self.memory),
+                        Err(error) if !std::mem::replace(&mut is_failing, true) => {
+                            warn_unsaved(gate.log(), &error)
+                        }
+                        Err(_) => {}
+                    }
+                }
+            }
+            if gate.mode() == Mode::Off {
+                gate.log().warn(
+                    "access",
+                    format_args!("The servers enforce ACLs, but this agent has none. {}", ServerAcls::ADVICE),
+                );
+            }
+        }
+    }
+
+    const fn or_enforced(&self, otherwise: ServerAcls) -> ServerAcls {
+        let Memory { is_enforced, keeps_discovery } = self.memory;
+        if is_enforced { ServerAcls::Enforced { keeps_discovery } } else { otherwise }
+    }
+}
+
+/// `None` if no server has said so either way.
+fn servers_enforce(catalog: &LiveCatalog, tracker: &StoreTracker) -> Option<bool> {
+    let Location { state, replication, .. } = tracker.location();
+    let mut servers = Vec::from_iter(state.host().map(str::to_owned));
+    servers.extend(replication.iter().flat_map(|it| it.replicas.iter().chain(&it.spares)).cloned());
+    if servers.is_empty() {
+        servers = tracker.live_servers();
+    }
+    let registry = catalog.node().registry();
+    servers.iter().filter_map(|name| announced_mode(&registry, name)).map(|mode| mode == Mode::Enforced).max()
+}
