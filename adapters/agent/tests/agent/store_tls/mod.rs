@@ -2,6 +2,7 @@
 
 mod certificates;
 mod impostors;
+mod renewal;
 mod rollout;
 
 use std::fs;

@@ -34,6 +34,7 @@ fn login(world: &mut World, key: &KeyPair, header: Value, changes: Value) -> Rep
 fn token(world: &mut World, key: &KeyPair) -> String {
     let Token { secret, .. } = Token::of(&login(world, key, json!({"alg": "EdDSA"}), json!({})).json());
     assert_eq!([A, B].map(|it| world.status_for(it, &secret)), [200; 2]);
+    assert!(world.count_logged(super::HOST, r#"Login with auth method "ci" by """#) > 0);
     secret
 }
 

@@ -3,6 +3,9 @@
 mod caching;
 mod lifecycle;
 mod logins;
+mod mixed_settings;
+mod outages;
+mod recovery;
 
 use serde_json::{Value, json};
 
@@ -30,6 +33,20 @@ fn cluster(settings: Value) -> World {
         world.launch(name, json!({"store": is_host}));
     }
     world.run(secs(5));
+    world
+}
+
+/// The hosts of a [`replicated_cluster`] that have a replica.
+const REPLICAS: [usize; 3] = [HOST, 3, 4];
+
+fn replicated_cluster(settings: Value) -> World {
+    let mut world = world(settings);
+    let replica = json!({"store": 3, "store_key": crate::replicas::STORE_KEY});
+    for name in ["r0", "a", "b", "r1", "r2"] {
+        world.launch(name, if name.starts_with('r') { replica.clone() } else { json!({}) });
+    }
+    world.converge(secs(30)).unwrap();
+    world.run(secs(3));
     world
 }
 
@@ -76,6 +93,23 @@ impl World {
     /// The status of a request that needs `agent:read`, and that the agent serves by itself.
     fn status_for(&mut self, host: usize, secret: &str) -> u16 {
         self.get(host, &format!("/v1/agent/version?token={secret}")).status
+    }
+
+    /// The status of a lookup. One that succeeds must list the agent itself.
+    #[track_caller]
+    fn lookup_status(&mut self, host: usize, secret: &str) -> u16 {
+        let reply = self.get(host, &format!("/v1/catalog/nodes?token={secret}"));
+        assert!(
+            reply.status != 200 || reply.text().contains(&format!("{:?}", self.hosts[host].name)),
+            "{reply:?}"
+        );
+        reply.status
+    }
+
+    fn crash_and_restart(&mut self, host: usize) {
+        self.crash(host);
+        self.come_back(host);
+        self.run(secs(10));
     }
 
     fn backup(&mut self) -> Vec<u8> {

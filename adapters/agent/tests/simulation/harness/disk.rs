@@ -27,6 +27,8 @@ pub(crate) struct Disk {
     pub(crate) capacity: Option<u64>,
     /// The agent cannot find out the capacity.
     pub(crate) is_unmeasurable: bool,
+    /// Counts the wipes, and the writes that have failed or were slow. After one, a restarted agent may know less.
+    pub(super) losses: u64,
     pub(super) writes: u64,
     /// The appends that a crash can still tear, by their number.
     unsynced: BTreeMap<u64, (File, Range<u64>)>,
@@ -40,6 +42,7 @@ impl Disk {
 
     pub(super) fn before_write(&mut self, bytes: usize, appended_to: Option<&File>) -> io::Result<()> {
         let overflows = bytes > 4096 && self.capacity.is_some_and(|max| self.used() + bytes as u64 > max);
+        self.losses += u64::from(self.is_full || overflows || !self.sync_time.is_zero());
         if self.is_full && bytes > 0 || overflows {
             return Err(io::ErrorKind::StorageFull.into());
         }

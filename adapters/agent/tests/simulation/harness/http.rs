@@ -99,7 +99,7 @@ impl Shared {
         let request = Request {
             credentials: Credentials {
                 identity: Params::parse(query)
-                    .get("token")
+                    .non_empty("token")
                     .map_or(Identity::Anonymous, |it| Identity::Proof(Proof::of(it))),
                 from: None,
             },

@@ -59,6 +59,13 @@ impl Shared {
         self.lock().now
     }
 
+    /// The count of a running agent's [`Disk::losses`]. `None` while the agent may be unable to save what it learns.
+    pub(crate) fn disk_losses(&self, host: usize) -> Option<u64> {
+        let process = self.process(host).filter(|it| !it.is_paused())?;
+        let disk = lock(&process.disk);
+        (!disk.is_full && disk.sync_time.is_zero()).then_some(disk.losses)
+    }
+
     pub(crate) fn process(&self, host: usize) -> Option<Arc<Process>> {
         self.lock().processes[host].clone()
     }

@@ -207,7 +207,9 @@ impl World {
         self.crash(host);
         self.disk(host, |disk| {
             fs::remove_dir_all(&disk.dir).unwrap();
+            let losses = disk.losses + 1;
             *disk = Disk::new(disk.dir.clone());
+            disk.losses = losses;
         });
     }
 

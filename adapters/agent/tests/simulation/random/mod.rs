@@ -75,7 +75,11 @@ impl Run {
         clients.extend((0..2).map(|_| self.start_client(Client::contend)));
         let has_acls = !self.world.defaults["access"].is_null();
         if has_acls {
-            clients.extend([self.start_client(tokens::issue), self.start_client(tokens::probe)]);
+            clients.extend([
+                self.start_client(tokens::issue),
+                self.start_client(tokens::probe),
+                self.start_client(tokens::look_up),
+            ]);
         }
         if self.rng.chance(0.3) {
             operations::convert(self)?;

@@ -1,6 +1,7 @@
 //! Issues and revokes tokens during a random run, and checks what each agent makes of them.
 //!
 //! - A revoked token never works again on an agent that has rejected it.
+//! - That includes lookups, which need no leader, unless the agent's disk has failed or was replaced since.
 //! - An agent that can reach the store rejects a revoked token within 2 s.
 //! - No agent calls a valid token unknown.
 
@@ -118,6 +119,42 @@ pub(super) async fn probe(Client { shared, record, mut rng }: Client) {
                 && let Err(what) = tokens[at].observe(host, &reply, sent, reachable_since.get(&host))
             {
                 violation.get_or_insert(format!("at {sent:?}, host {host} {what}: {:?}", tokens[at]));
+            }
+        }
+    }
+}
+
+/// Lookups also work with saved tokens, and with those from a replica without a leader.
+pub(super) async fn look_up(Client { shared, record, mut rng }: Client) {
+    let mut losses_at_rejection = BTreeMap::new();
+    loop {
+        let agents = lock(&record).agents.clone();
+        if agents.is_empty() {
+            return;
+        }
+        let host = agents[rng.index(agents.len())];
+        let (losses, sent) = (shared.disk_losses(host), shared.now());
+        let lookups = {
+            let History { tokens, .. } = &lock(&record).tokens;
+            let rejected =
+                tokens.iter().enumerate().rev().filter(|(_, it)| it.rejected_by.contains_key(&host));
+            Vec::from_iter(rejected.take(2).map(|(at, it)| {
+                (at, shared.send(host, "GET", &format!("/v1/agent/services?token={}", it.secret), ""))
+            }))
+        };
+        sleep(INTERVAL).await;
+        let Some(losses) = losses.filter(|it| Some(*it) == shared.disk_losses(host)) else { continue };
+        for (at, mut pending) in lookups {
+            match pending.try_recv() {
+                Ok(reply) if reply.body.starts_with(b"ACL not found") => {
+                    _ = losses_at_rejection.insert((host, at), losses)
+                }
+                Ok(Reply { status: 200, .. }) if losses_at_rejection.get(&(host, at)) == Some(&losses) => {
+                    let violation =
+                        format!("at {sent:?}, host {host} accepts revoked token {at} for a lookup again");
+                    lock(&record).tokens.violation.get_or_insert(violation);
+                }
+                _ => {}
             }
         }
     }

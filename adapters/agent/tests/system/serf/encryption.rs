@@ -132,4 +132,8 @@ fn a_rotation_stops_for_who_does_not_answer_and_goes_on_afterwards() {
     let same = agents[0].stdout_of(Tidings, &["keys", "-rotate", &format!("-key={key}")]);
     assert_eq!(same, "==> Rotating the key of 3 members...\n==> Successfully rotated key!\n");
     all_alive(&agents.iter().collect::<Vec<_>>());
+
+    agents[2].stdout_of(Tidings, &["leave"]);
+    let without = agents[0].run_command(Tidings, &["keys", "-rotate"]);
+    assert!(without.stderr.contains("cannot rejoin with the old key: c."), "{without:?}");
 }

@@ -234,3 +234,32 @@ fn a_token_is_skipped_only_if_it_was_deleted_after_the_listing() {
     pair.respond("acl/policies", [json!([{ "ID": "old" }]), json!([])]);
     pair.expect("acls a.hcl", 0, &["policies: 1"]);
 }
+
+#[test]
+fn an_auth_method_that_could_bind_a_skipped_role_is_not_imported() {
+    let config = tempfile::NamedTempFile::with_suffix(".json").unwrap();
+    let settings =
+        json!({"access": {"api": true}, "initial_management_token": "root", "default_token": "root"});
+    fs::write(&config, settings.to_string()).unwrap();
+    let [consul, tidings] =
+        [(); 2].map(|()| StoreHost::start(&[&format!("-config-file={}", config.path().display())]));
+    let mut policy =
+        consul.put("acl/policy", json!({"Name": "p", "Rules": r#"key "a" { policy = "deny" }"#}));
+    consul.put("acl/role", json!({"Name": "no-secrets", "Policies": [{"Name": "p"}]}));
+    for (name, bound) in
+        [("exact", "No-Secrets"), ("template", "no-${value.a}"), ("unrelated", "ci-${value.a}")]
+    {
+        let config = json!({"JWKSURL": format!("http://{}", consul.addr), "ClaimMappings": {"sub": "a"}});
+        consul.put("acl/auth-method", json!({"Name": name, "Type": "jwt", "Config": config}));
+        consul.put("acl/binding-rule", json!({"AuthMethod": name, "BindType": "role", "BindName": bound}));
+    }
+    let pair = Pair::of(consul, tidings);
+    pair.expect("acls -store", 0, &["auth-methods: 3"]);
+
+    policy["Rules"] = r#"key "a" { policy = "deny" } namespace_prefix "" { acl = "read" }"#.into();
+    pair.respond(&format!("acl/policy/{}", policy["ID"].as_str().unwrap()), [policy.clone()]);
+    for (command, remaining) in [("acls -store -dry-run", 3), ("acls -store", 1)] {
+        pair.expect(command, 2, &["\"exact\": it can bind", "\"template\": it can bind", "auth-methods: 1"]);
+        assert_eq!(pair.tidings.get("acl/auth-methods").as_array().unwrap().len(), remaining);
+    }
+}

@@ -1,0 +1,61 @@
+//! Certificates that are renewed on disk, with `auto_reload_config`.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+
+use tidings_test_support::wait::until;
+
+use super::{CA, SERVER, configure, create_certificates, run, settings};
+use crate::support::start_alpha;
+use crate::support::web::request;
+
+#[test]
+fn renewed_certificates_take_effect_without_a_signal() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    ["first", "second"].iter().for_each(|name| create_certificates(&dir.join(name)));
+    let second = dir.join("second");
+    let install = |number: usize, suffix: &str| {
+        fs::copy(
+            second.join(format!("dc1-server-consul-{number}{suffix}")),
+            second.join(format!("{SERVER}{suffix}")),
+        )
+        .unwrap();
+    };
+    [100, 200]
+        .iter()
+        .for_each(|days| _ = run(&second, &format!("tls cert create -server -days={days}")).unwrap());
+    [".pem", "-key.pem"].iter().for_each(|suffix| install(1, suffix));
+    symlink("first", dir.join("..data")).unwrap();
+    let mut config = settings("require", &format!("..data/{CA}"), &format!("..data/{SERVER}"));
+    config["auto_reload_config"] = true.into();
+    let agent = start_alpha(
+        dir,
+        &[&configure(dir, "a", &config), "-store", "-data-dir=data", "-http-addr=127.0.0.1:0"],
+    );
+    agent.wait_for("Log data will now stream", 1);
+    let call = |method, path| request(agent.shown("HTTP addr"), method, path, "").text();
+    let days_left = || {
+        let metrics = call("GET", "/metrics");
+        let expiry =
+            metrics.lines().find_map(|it| it.strip_prefix("tidings_store_tls_expiry_timestamp_seconds "));
+        (expiry.unwrap().parse::<i64>().unwrap() - chrono::Utc::now().timestamp() + 43_200) / 86_400
+    };
+    // Only a reload shows that the main loop is running.
+    call("PUT", "/v1/agent/reload");
+    assert_eq!(days_left(), 365);
+
+    symlink("second", dir.join("next")).unwrap();
+    fs::rename(dir.join("next"), dir.join("..data")).unwrap();
+    until("the swapped link is noticed", || days_left() == 100);
+
+    install(2, ".pem");
+    agent.wait_for("Failed to reload", 1);
+    assert_eq!(days_left(), 100);
+    install(2, "-key.pem");
+    until("the key completes the renewal", || days_left() == 200);
+
+    config["service"] = serde_json::json!({"name": "web"});
+    configure(dir, "a", &config);
+    until("the service is registered", || call("GET", "/v1/agent/services").contains("web"));
+}

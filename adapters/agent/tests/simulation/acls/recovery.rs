@@ -1,0 +1,54 @@
+//! Replacing a lost store while it has the only tokens.
+
+use serde_json::json;
+use tidings_agent_member::persist::offline_restore;
+use tidings_agent_store::backup::archive;
+
+use super::{B, HOST, REPLICAS, ROOT, assert_error, cluster, replicated_cluster};
+use crate::harness::secs;
+
+#[test]
+fn a_restored_store_checks_its_own_tokens_for_force_leave() {
+    let mut world = cluster(json!({"agent_recovery_token": "recovery"}));
+    let (operator, backup) = (world.management_token().secret, world.backup());
+    world.retire(HOST);
+    let new = world.add("new", json!({"store": true}));
+    world
+        .disk(new, |disk| {
+            offline_restore::restore(&disk.dir, archive::read(&backup).unwrap().0, None).map(drop)
+        })
+        .unwrap();
+    world.come_back(new);
+    world.run(secs(30));
+    assert_error(&world.get(new, &format!("/v1/operator/keyring?token={operator}")), 500, "force-leave");
+    for (host, secret, status) in
+        [(B, &*operator, 500), (new, "", 403), (new, "recovery", 403), (new, &operator, 200)]
+    {
+        assert_eq!(world.put(host, &format!("/v1/agent/force-leave/host?token={secret}"), "").status, status);
+    }
+    world.eventually("the store serves", |world| world.status_for(B, &operator) == 200);
+}
+
+#[test]
+fn access_to_a_data_directory_allows_force_leave_without_any_store() {
+    for down_policy in ["extend-cache", "deny"] {
+        let mut world = replicated_cluster(json!({"access": {"api": true, "down_policy": down_policy}}));
+        REPLICAS.iter().for_each(|it| world.wipe(*it));
+        world.start_all();
+        world.run(secs(30));
+        assert_error(
+            &world.put(HOST, &format!("/v1/agent/force-leave/r0?token={ROOT}"), ""),
+            500,
+            "force-leave.token",
+        );
+        let [path, of_client] = [HOST, B].map(|it| world.disk(it, |disk| disk.dir.join("force-leave.token")));
+        let secret = std::fs::read_to_string(&path).unwrap().trim().to_owned();
+        assert_eq!(world.get(HOST, &format!("/v1/operator/keyring?token={secret}")).status, 500);
+        for name in ["r0", "r1", "r2"] {
+            world.put(HOST, &format!("/v1/agent/force-leave/{name}?token={secret}"), "");
+        }
+        world.eventually("there is a new store", |world| world.status_for(HOST, ROOT) == 200);
+        assert_eq!(world.lookup_status(HOST, &secret), 403);
+        assert!(!path.exists() && !of_client.exists());
+    }
+}
