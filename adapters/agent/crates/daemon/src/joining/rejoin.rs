@@ -8,7 +8,7 @@ use tidings_agent_member::control::Control;
 use tidings_agent_member::persist::SnapshotMembers;
 use tidings_agent_runtime::task;
 use tidings_agent_runtime::util::quote::EscapedText;
-use tidings_core::{Command, CommandError, Seeds};
+use tidings_core::{Command, CommandError, Seeds, Status};
 use tidings_tokio::Error;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
@@ -20,6 +20,8 @@ const SEEDS: usize = 32;
 const HEAD_START: Duration = Duration::from_millis(500);
 /// Probe intervals that members which restart together have to come back, before they are reported as failed.
 const GRACE_PROBES: u32 = 10;
+/// In seconds.
+const RETRY_PAUSES: [u64; 8] = [1, 1, 2, 4, 8, 15, 30, 30];
 /// Maximum number of missing members listed in the warning.
 const NAMES_MAX: usize = 8;
 
@@ -38,7 +40,13 @@ pub(crate) fn spawn(control: &Control, config: &AgentConfig, members: SnapshotMe
 /// Rejoins the cluster, then reports the members that have not come back.
 async fn run(control: Control, mut known: Vec<(String, SocketAddr)>, seeds: Option<Seeds>) {
     let node = control.node();
-    tokio::join!(rejoin(&control, known.clone(), seeds), sleep(node.config().probe.interval * GRACE_PROBES));
+    let attempts = async {
+        let has_configured_seeds = seeds.is_none();
+        if rejoin(&control, known.clone(), seeds).await == Rejoined::NoAnswer && has_configured_seeds {
+            task::spawn(retry_while_alone(control.clone(), addresses(&known)));
+        }
+    };
+    tokio::join!(attempts, sleep(node.config().probe.interval * GRACE_PROBES));
     let before = node.view();
     if node.command(Command::ReportMissing).await.is_err() {
         return;
@@ -142,6 +150,19 @@ async fn rejoin(control: &Control, known: Vec<(String, SocketAddr)>, seeds: Opti
         let _ = node.seek(seeds).await;
     }
     Rejoined::NoAnswer
+}
+
+/// The configured seeds are usually servers. While those are down, clients that restart together can only find each other
+/// this way. After the last attempt, the slower reconnects to failed members take over.
+async fn retry_while_alone(control: Control, members: Vec<String>) {
+    let node = control.node();
+    for seconds in RETRY_PAUSES {
+        sleep(Duration::from_secs(seconds)).await;
+        if node.view().iter().filter(|it| it.status() == Status::Alive).count() != 1 {
+            return;
+        }
+        let _ = node.rejoin(members.clone()).await;
+    }
 }
 
 /// Seed addresses to retry if no member of the snapshot answers; `None`: the configuration has its own.
