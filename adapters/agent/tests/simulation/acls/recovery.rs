@@ -4,7 +4,7 @@ use serde_json::json;
 use tidings_agent_member::persist::offline_restore;
 use tidings_agent_store::backup::archive;
 
-use super::{B, HOST, REPLICAS, ROOT, assert_error, cluster, replicated_cluster};
+use super::{A, B, HOST, REPLICAS, ROOT, assert_error, cluster, replicated_cluster};
 use crate::harness::secs;
 
 #[test]
@@ -51,4 +51,21 @@ fn access_to_a_data_directory_allows_force_leave_without_any_store() {
         assert_eq!(world.lookup_status(HOST, &secret), 403);
         assert!(!path.exists() && !of_client.exists());
     }
+}
+
+#[test]
+fn doctor_on_a_server_names_a_client_that_waits_for_the_lost_store() {
+    let mut world = cluster(json!({"default_token": ROOT}));
+    world.crash(B);
+    [HOST, A].iter().for_each(|it| world.wipe(*it));
+    [HOST, A].iter().for_each(|it| world.come_back(*it));
+    world.run(secs(10));
+    world.crash_and_restart(B);
+    let problems = world.get(HOST, "/v1/agent/problems").json();
+    assert_eq!((&problems[0]["trouble"], &problems[0]["members"]), (&json!("store-rejected"), &json!(["b"])));
+    assert_eq!(world.put(HOST, "/v1/agent/force-leave/host", "").status, 200);
+    world.eventually("the client uses the store", |world| world.get(B, "/v1/kv/a").status == 404);
+    // Findings are reused for 2 s.
+    world.run(secs(2));
+    assert_eq!(world.get(HOST, "/v1/agent/problems").json(), json!([]));
 }

@@ -274,6 +274,17 @@ impl StoreTracker {
         lock(&self.0.tracking).strays.clone()
     }
 
+    /// The live members that reject the store that this agent uses, each with the host of the store that it remembers.
+    pub fn members_waiting_for_lost_store(&self) -> Vec<(String, String)> {
+        let is_serving = matches!(self.state(), StoreState::Here { .. } | StoreState::At { .. });
+        let Some(context) = self.0.context.get().filter(|_| is_serving) else { return Vec::new() };
+        let (cluster, view) = (context.cluster(), context.catalog.node().view());
+        let mut waiting = lock(&self.0.tracking).saved.memory.waiting_for_lost_store(&cluster);
+        waiting.retain(|(name, _)| view.get(name).is_some_and(|it| it.status() == Status::Alive));
+        waiting.sort();
+        waiting
+    }
+
     /// Whether a member announces a single store, even one that is not in use.
     pub fn is_single_host(&self, name: &str) -> bool {
         self.0

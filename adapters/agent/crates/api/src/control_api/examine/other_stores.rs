@@ -1,6 +1,7 @@
 //! Findings about stores, and copies of the store, that exist next to the one that the cluster uses.
 
 use tidings_agent_member::control::Control;
+use tidings_agent_runtime::util::quote::EscapedText;
 use tidings_agent_store::tracker::{Stray, StrayKind, UNSHARED, UNSHARED_ADVICE};
 use tidings_core::diagnosis::ProblemKind;
 
@@ -11,7 +12,19 @@ pub(super) fn findings(control: &Control) -> Vec<Finding> {
         let members = vec![control.node().config().name.clone()];
         Finding::new("store-not-shared", members, format!("{UNSHARED}."), format!("{UNSHARED_ADVICE}."))
     });
-    control.store().strays().into_iter().map(stray).chain(unshared).collect()
+    control.store().strays().into_iter().map(stray).chain(unshared).chain(rejected(control)).collect()
+}
+
+/// New servers can outnumber the members that remember the old store, and then notice nothing themselves.
+fn rejected(control: &Control) -> Option<Finding> {
+    let waiting = control.store().members_waiting_for_lost_store();
+    let host = &waiting.first()?.1;
+    let members = waiting.iter().filter(|it| it.1 == *host).map(|it| it.0.clone()).collect();
+    let host = EscapedText(host);
+    let seen =
+        format!("These members reject the current store, because they remember another one on {host}.");
+    let advice = format!("If that store is gone for good, run `tidings force-leave {host}`.");
+    Some(Finding::new("store-rejected", members, seen, advice))
 }
 
 /// Corrects the advice for the former name of a store host, because the protocol's diagnosis knows nothing of stores.

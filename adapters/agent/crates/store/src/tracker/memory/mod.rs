@@ -207,6 +207,14 @@ impl Memory {
         used.is_some_and(|used| cluster.stores.iter().any(|it| it.id == used.id))
     }
 
+    /// The peers that reject the store in use, each with the host of the lost store that it is waiting for.
+    pub(super) fn waiting_for_lost_store(&self, cluster: &Cluster) -> Vec<(String, String)> {
+        let removed = self.removals(cluster);
+        let is_lost = |used: &UsedStore| !cluster.stores.iter().any(|it| it.continues(&used.id));
+        let waiting = cluster.votes(&removed).filter(|(_, used)| is_lost(used));
+        waiting.map(|(name, used)| (name.to_owned(), used.host.clone())).collect()
+    }
+
     /// Removes every store that this agent or a peer remembers on `host`, unless a live agent serves it, or it has
     /// other replicas. Returns whether there was one.
     pub(super) fn remove_stores_on(&mut self, host: &str, cluster: &Cluster) -> bool {
