@@ -1,0 +1,189 @@
+"""Lookups and recovery without servers, with encrypted gossip, required TLS, default deny and tokens only in the store.
+
+Usage: outages.py PATH_TO_TIDINGS native|consul
+"""
+
+import json
+import shutil
+import socket
+import sys
+import threading
+import time
+from typing import Any
+
+from hosts import Cluster, call, cluster, run, until
+
+LOOKUP = 'node_prefix "" { policy = "read" } service_prefix "" { policy = "read" }'
+DNS_TOKEN = "d0500000-1111-4222-8333-444455556666"
+IS_CONSUL = sys.argv[2] == "consul"
+
+
+class Host:
+    def __init__(self, site: Cluster, number: int, role: str) -> None:
+        self.site, self.name, self.ip = site, f"n{number}", f"127.0.0.{number}"
+        ca, cert, key = "consul-agent-ca.pem", f"dc1-{role}-consul-0.pem", f"dc1-{role}-consul-0-key.pem"
+        config: dict[str, Any] = {"node_name": self.name, "data_dir": self.name, "rejoin_after_leave": True,
+                                  "retry_join": [f"127.0.0.{it}" for it in (1, 2, 3)], "retry_interval": "1s"}
+        if IS_CONSUL:
+            config |= {"bind_addr": self.ip, "client_addr": self.ip, "encrypt": site.key,
+                       "ca_file": ca, "cert_file": cert, "key_file": key,
+                       "verify_incoming": True, "verify_outgoing": True, "verify_server_hostname": True,
+                       "acl": {"enabled": True, "default_policy": "deny", "tokens": {"dns": DNS_TOKEN}}}
+            config |= {"server": True, "bootstrap_expect": 3} if role == "server" else {}
+        else:
+            config |= {"bind": self.ip, "http_addr": self.ip, "dns_addr": self.ip, "rpc_addr": f"{self.ip}:7373",
+                       "encrypt_key": site.key, "snapshot_path": f"{self.name}/snapshot", "store_tls": "require",
+                       "store_tls_ca_file": ca, "store_tls_cert_file": cert, "store_tls_key_file": key,
+                       "access": {"api": True}, "dns_token": DNS_TOKEN}
+            config |= {"store": 3, "store_tls_require_client_cert": True} if role == "server" else {}
+        (site.folder / f"{self.name}.json").write_text(json.dumps(config))
+        self.start()
+
+    def start(self) -> None:
+        mode = ["-consul-overlay=overlay.hcl"] if IS_CONSUL else []
+        self.process = self.site.spawn(self.name, [self.site.tidings, "agent", *mode, f"-config-file={self.name}.json"])
+        until(f"{self.name} listens", lambda: self.call("GET", "status/leader", ""))
+
+    def kill(self) -> None:
+        self.process.kill()
+        self.process.wait()
+
+    def wipe(self) -> None:
+        self.kill()
+        shutil.rmtree(self.site.folder / self.name)
+
+    def call(self, method: str, path: str, token: str, body: object = None) -> tuple[int, Any]:
+        return call(method, f"{self.ip}:8500/v1/{path}", body, {"X-Consul-Token": token})
+
+    def command(self, line: str, check: bool = True) -> str:
+        """Runs a command with the management token, over RPC where that is the default."""
+        variables = {"CONSUL_HTTP_ADDR": f"{self.ip}:8500", "TIDINGS_HTTP_TOKEN_FILE": "root.token"}
+        variables |= {} if IS_CONSUL else {"TIDINGS_RPC_ADDR": f"{self.ip}:7373"}
+        done = run(self.site, self.site.tidings, *line.split(), check=check, **variables)
+        return done.stdout + done.stderr
+
+    def instances(self, token: str) -> tuple[int, int]:
+        """The number of healthy instances of `web` in DNS and over HTTP, or -1 for an error."""
+        with socket.socket(type=socket.SOCK_DGRAM) as dns:
+            dns.settimeout(10)
+            dns.sendto(b"id\0\0\0\1\0\0\0\0\0\0\3web\7service\6consul\0\0\1\0\1", (self.ip, 8600))
+            response = dns.recv(512)
+        status, found = self.call("GET", "health/service/web?passing", token)
+        return response[7] if response[3] & 15 in (0, 3) else -1, len(found) if status == 200 else -1
+
+
+class Drill:
+    def __init__(self, site: Cluster) -> None:
+        for line in ["ca create", "cert create -server", "cert create -client"]:
+            run(site, site.tidings, "tls", *line.split())
+        (site.folder / "overlay.hcl").write_text("accept_gossip_encryption = true")
+        self.servers = [Host(site, 1, "server")]
+        self.clients = [Host(site, it, "client") for it in (4, 5)]
+        # A bootstrap whose client has left must not use up the only one.
+        with socket.create_connection((self.clients[0].ip, 8500)) as abandoned:
+            abandoned.sendall(b"PUT /v1/acl/bootstrap HTTP/1.1\r\nHost: a\r\n\r\n")
+            time.sleep(1)
+        self.servers += [Host(site, it, "server") for it in (2, 3)]
+        self.await_redundancy()
+        host = self.servers[0]
+        self.root = host.call("PUT", "acl/bootstrap", "")[1]["SecretID"]
+        (site.folder / "root.token").write_text(self.root)
+        host.call("PUT", "acl/policy", self.root, {"Name": "lookup", "Rules": LOOKUP})
+        host.call("PUT", "acl/token", self.root, {"SecretID": DNS_TOKEN, "Policies": [{"Name": "lookup"}]})
+        self.web = host.call("PUT", "acl/token", self.root, {"ServiceIdentities": [{"ServiceName": "web"}]})[1]["SecretID"]
+        host.command("kv put hello world")
+        self.await_redundancy()
+        # Followers learn of a commit with the next heartbeat.
+        time.sleep(2)
+
+    def await_redundancy(self) -> None:
+        until("the store has three voters", lambda: self.clients[0].call("GET", "status/redundancy", "")[0] == 200)
+
+    def restart_clients_and_discover(self) -> None:
+        for client in self.clients:
+            client.process.terminate()
+            client.process.wait()
+        start = time.monotonic()
+        for client in self.clients:
+            client.start()
+        owner, other = self.clients
+        service = {"Name": "web", "Check": {"TTL": "1h"}}
+        until("web is registered", lambda: owner.call("PUT", "agent/service/register", self.web, service)[0] == 200)
+        for state, count in [("pass", 1), ("fail", 0), ("pass", 1)]:
+            assert owner.call("PUT", f"agent/check/{state}/service:web", self.web)[0] == 200
+            until(f"lookups find {count}", lambda count=count: other.instances(self.web) == (count, count))
+        elapsed = time.monotonic() - start
+        print(f"Discovery works {elapsed:.1f} s after the restart")
+        assert elapsed < 20
+        assert owner.call("PUT", "agent/service/register", self.web, {"Name": "db"})[0] == 403
+        assert other.call("GET", "health/service/web", "") == (200, [])
+        assert other.call("GET", "operator/keyring", self.root)[0] == 500
+
+    def lose_quorum(self) -> None:
+        for server in self.servers[1:]:
+            server.kill()
+        self.restart_clients_and_discover()
+        survivor = self.servers[0]
+        assert "n2" in survivor.command("members") and "n2" in survivor.command("store status", check=False)
+        survivor.command("backup -stale store.snap")
+
+    def restore(self) -> None:
+        """Follows the messages."""
+        host = self.servers[0]
+        until("the error has advice", lambda: "restore -data-dir" in self.clients[0].command("restore store.snap", check=False))
+        host.command(f"restore -data-dir={host.name} store.snap")
+        for server in self.servers:
+            server.start()
+        until("doctor names the next step", lambda: "`tidings force-leave " in host.command("doctor", check=False))
+        self.remove_old_servers("")
+
+    def remove_old_servers(self, flags: str) -> None:
+        for server in self.servers:
+            # A server that has come back under its name refutes the removal.
+            print(self.servers[0].command(f"force-leave {flags} {server.name}", check=False), end="")
+        self.await_redundancy()
+
+    def restore_into_new_store(self) -> None:
+        host = self.servers[0]
+        for server in self.servers:
+            server.wipe()
+        for server in self.servers:
+            server.start()
+        until("the error names the file", lambda: "force-leave.token" in host.command("force-leave n1", check=False))
+        self.remove_old_servers(f"-token-file={host.name}/force-leave.token")
+        assert "tidings acl bootstrap" in host.command("restore store.snap", check=False)
+        host.command(f"restore -token={host.call('PUT', 'acl/bootstrap', '')[1]['SecretID']} store.snap")
+
+    def check_restored(self) -> None:
+        for host in self.servers + self.clients:
+            until("the data is back", lambda host=host: host.call("GET", "kv/hello?raw", self.root) == (200, "world"))
+            until("lookups work", lambda host=host: host.instances(self.web) == (1, 1))
+
+
+def main(site: Cluster) -> None:
+    drill = Drill(site)
+    drill.lose_quorum()
+    for server in drill.servers:
+        server.wipe()
+    drill.restart_clients_and_discover()
+
+    results: list[tuple[int, int]] = []
+    done = threading.Event()
+
+    def look_up() -> None:
+        while not done.wait(0.1):
+            results.append(drill.clients[1].instances(drill.web))
+
+    reader = threading.Thread(target=look_up, daemon=True)
+    reader.start()
+    drill.restore()
+    drill.check_restored()
+    assert reader.is_alive() and set(results) == {(1, 1)}, results
+    done.set()
+    print(f"All {len(results)} lookups were right during the restore")
+    drill.restore_into_new_store()
+    drill.check_restored()
+
+
+with cluster(sys.argv[1], None) as running:
+    main(running)
