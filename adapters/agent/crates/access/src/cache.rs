@@ -157,7 +157,9 @@ impl TokenCache {
         let state = lock(&self.state);
         match state.entries.get(&hash) {
             Some(entry) => {
-                entry.token.scope < state.required(scope) || state.outage.is_none() && state.is_suspect(hash)
+                // A saved token becomes a suspect once any server responds.
+                let can_check = state.outage.is_none() || entry.token.scope == Scope::Discovery;
+                entry.token.scope < state.required(scope) || can_check && state.is_suspect(hash)
             }
             None => !state.missing.contains_key(&hash),
         }

@@ -132,6 +132,20 @@ fn a_restarted_agent_asks_the_store_before_it_uses_a_saved_token() {
 }
 
 #[test]
+fn without_a_leader_a_restarted_agent_asks_a_replica_first() {
+    let mut world = replicated_cluster(json!({}));
+    let token = saved_token(&mut world);
+    world.crash(B);
+    world.delete_acl(&token.path);
+    world.run(secs(2));
+    REPLICAS[1..].iter().for_each(|it| world.crash(*it));
+    world.run(secs(10));
+    world.come_back(B);
+    world.run(millis(500));
+    assert_eq!(world.get(B, &format!("/v1/agent/services?token={}", token.secret)).status, 500);
+}
+
+#[test]
 fn a_revocation_survives_a_restart_even_on_a_full_disk() {
     for (is_full, status_of_other) in [(false, 200), (true, 500)] {
         let mut world = cluster(json!({}));

@@ -22,7 +22,7 @@ fn a_restored_store_checks_its_own_tokens_for_force_leave() {
     world.run(secs(30));
     assert_error(&world.get(new, &format!("/v1/operator/keyring?token={operator}")), 500, "force-leave");
     for (host, secret, status) in
-        [(B, &*operator, 500), (new, "", 403), (new, "recovery", 403), (new, &operator, 200)]
+        [(B, &*operator, 500), (new, "", 500), (new, "recovery", 403), (new, &operator, 200)]
     {
         assert_eq!(world.put(host, &format!("/v1/agent/force-leave/host?token={secret}"), "").status, status);
     }

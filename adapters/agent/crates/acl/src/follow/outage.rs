@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use tidings_agent_access::{Hash, Scope};
+use tidings_agent_access::{Hash, Level, Resource, Scope};
 use tidings_agent_runtime::threads::bulk;
 use tidings_agent_runtime::util::mutex::lock;
 use tidings_agent_store::tracker::{Location, StoreState, StoreTracker};
@@ -103,7 +103,12 @@ impl Follower<'_> {
             self.move_to(&reply);
         }
         let mut update = bulk::run_now_if(!reply.policies.is_empty(), || self.decode(reply, hashes, scope));
-        update.tokens.retain(|(_, token)| token.is_ok() || scope != Scope::Recovery);
+        if scope == Scope::Recovery {
+            // It may be an old backup, whose other tokens would give wrong lookups.
+            update.tokens.retain(|(_, it)| {
+                it.as_ref().is_ok_and(|it| it.token.rights.allows(Level::Write, Resource::Operator, b""))
+            });
+        }
         self.gate.cache().apply(update);
         self.compiler.prune();
     }

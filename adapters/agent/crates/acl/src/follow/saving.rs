@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::Mutex;
 use std::time::Duration;
 
+use thiserror::Error;
 use tidings_agent_access::Gate;
 use tidings_agent_access::cache::Version;
 use tidings_agent_runtime::env;
@@ -69,11 +70,19 @@ pub(super) async fn restore(shared: &Shared, compiler: &mut Compiler) -> Option<
     result.inspect_err(warn).ok()
 }
 
-fn remove(path: &Path) -> Result<(), FileError> {
+#[derive(Debug, Error)]
+enum SaveError {
+    #[error("Cannot save the cached tokens, so a restart needs the store: {0}")]
+    Write(FileError),
+    #[error("Delete the saved tokens before a restart, because they may include revoked ones: {0}")]
+    Remove(FileError),
+}
+
+fn remove(path: &Path) -> Result<(), SaveError> {
     match fs::remove_file(path) {
         Ok(()) => files::sync_directory(path),
         Err(error) if error.kind() == ErrorKind::NotFound => {}
-        Err(error) => return Err(FileError::new("remove", path, error)),
+        Err(error) => return Err(SaveError::Remove(FileError::new("remove", path, error))),
     }
     Ok(())
 }
@@ -98,7 +107,7 @@ pub(super) async fn run(shared: &Shared, position: &Mutex<Position>) {
         let current = (*versions.borrow_and_update(), lock(position).clone());
         let (path, rejections) = (path.clone(), current.0.rejections);
         let work = if !is_enabled(gate) {
-            if written.take().is_none() {
+            if written.take().is_none() && !is_failing {
                 continue;
             }
             env::spawn_blocking(move || remove(&path))
@@ -110,17 +119,16 @@ pub(super) async fn run(shared: &Shared, position: &Mutex<Position>) {
             env::spawn_blocking(move || {
                 // The old file may have a token that has been revoked.
                 files::replace_now(&path, &Saved::encode(owner, position, contents))
-                    .or_else(|error| remove(&path).and(Err(error)))
+                    .or_else(|error| remove(&path).and(Err(SaveError::Write(error))))
             })
         } else {
             continue;
         };
         let error = work.await.ok().and_then(Result::err);
-        if let Some(error) = error.as_ref().filter(|_| !is_failing) {
-            gate.log().warn(
-                "access",
-                format_args!("Cannot update the saved tokens, so a restart needs the store: {error}"),
-            );
+        match error.as_ref().filter(|_| !is_failing) {
+            Some(error @ SaveError::Write(_)) => gate.log().warn("access", format_args!("{error}")),
+            Some(error) => gate.log().error("access", format_args!("{error}")),
+            None => {}
         }
         is_failing = error.is_some();
         let _ = timeout(PAUSE, versions.wait_for(|it| it.rejections != rejections)).await;
