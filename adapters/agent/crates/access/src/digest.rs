@@ -23,6 +23,8 @@ use super::tokens::{HTTP_TOKEN, Tokens};
 const FORMAT: &str = "v1:";
 /// Ends the announcement of an agent with `api = true`.
 const API: &str = ":api";
+/// Set while the default policy is "allow". It is a separate property, because clients and servers may differ in it.
+const ALLOW_PROPERTY: &str = "tidings.default-allow";
 const MODES: [(Mode, &str); 3] = [(Mode::Off, "off"), (Mode::Trial, "audit"), (Mode::Enforced, "enforced")];
 
 /// Members that have the same tokens, rules and mode.
@@ -38,6 +40,11 @@ pub struct RuleGroup {
 /// # Errors
 /// The property could not be set.
 pub async fn announce_rules(node: &Handle, gate: &Gate) -> Result<(), Error> {
+    match (gate.options().allows_by_default, announces_default_allow(&node.registry(), &node.config().name)) {
+        (true, false) => node.set_property(ALLOW_PROPERTY, "true").await?,
+        (false, true) => node.delete_property(ALLOW_PROPERTY).await?,
+        _ => {}
+    }
     node.set_property(ACCESS_PROPERTY, announcement(gate.tokens().as_deref())).await
 }
 
@@ -50,6 +57,10 @@ pub fn announces_rules(registry: &RegistryView, member: &str) -> bool {
 pub fn announces_api(registry: &RegistryView, member: &str) -> Option<bool> {
     let announced = registry.property(member, ACCESS_PROPERTY).map(|it| it.ends_with(API));
     announced.or(registry.property(member, VERSION_PROPERTY).map(|_| false))
+}
+
+pub fn announces_default_allow(registry: &RegistryView, member: &str) -> bool {
+    registry.property(member, ALLOW_PROPERTY).is_some()
 }
 
 pub fn announced_mode(registry: &RegistryView, member: &str) -> Option<Mode> {

@@ -6,13 +6,13 @@ use std::time::Duration;
 use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
-use tidings_agent_access::{Gate, Mode, ServerAcls, announced_mode};
+use tidings_agent_access::{Gate, Mode, ServerAcls, announced_mode, announces_default_allow, hosts_by_rules};
 use tidings_agent_catalog::LiveCatalog;
 use tidings_agent_config::RegistryConfig;
 use tidings_agent_runtime::log::Log;
 use tidings_agent_runtime::util::errors::FileError;
 use tidings_agent_runtime::util::files;
-use tidings_agent_store::tracker::{Location, StoreTracker};
+use tidings_agent_store::tracker::{Location, StoreState, StoreTracker};
 use tidings_agent_web::response::written;
 use tokio::time::timeout;
 
@@ -23,9 +23,18 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The content of the file.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Memory {
-    is_enforced: bool,
+    /// `None` until the agent has seen a server.
+    is_enforced: Option<bool>,
     /// See [`ServerAcls::Enforced`].
     keeps_discovery: bool,
+}
+
+/// A server's default policy.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Policy {
+    NotEnforced,
+    Allow,
+    Deny,
 }
 
 pub struct ServerAclWatch {
@@ -43,16 +52,26 @@ impl ServerAclWatch {
     pub fn load(config: &RegistryConfig, log: &Log) -> Option<ServerAclWatch> {
         let dir = config.data_dir.as_ref().filter(|_| config.consul.is_on && !config.consul.is_server)?;
         let (path, has_acls) = (dir.join(FILE), config.access.tokens.is_some());
-        let read = fs::read(&path).and_then(|json| serde_json::from_slice(&json).map_err(io::Error::other));
+        let read = fs::read(&path)
+            .and_then(|json| serde_json::from_slice::<Memory>(&json).map_err(io::Error::other));
         let memory = match &read {
+            Ok(memory) if has_acls => {
+                Memory { is_enforced: memory.is_enforced.filter(|it| *it), keeps_discovery: false }
+            }
             _ if has_acls => Memory::default(),
             Ok(memory) => *memory,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                Memory { is_enforced: false, keeps_discovery: dir.join("registrations.log").exists() }
+                Memory { is_enforced: None, keeps_discovery: dir.join("registrations.log").exists() }
             }
             Err(error) => {
-                log.warn("access", format_args!("Ignoring {}: {error}", path.display()));
-                Memory::default()
+                log.warn(
+                    "access",
+                    format_args!(
+                        "Cannot read {}, so the servers are assumed to enforce ACLs: {error}",
+                        path.display()
+                    ),
+                );
+                Memory { is_enforced: Some(true), keeps_discovery: true }
             }
         };
         let is_saved = read.ok() == Some(memory)
@@ -69,17 +88,25 @@ impl ServerAclWatch {
         catalog: LiveCatalog,
         tracker: StoreTracker,
     ) -> impl Future<Output = ()> {
-        gate.set_server_acls(self.or_enforced(ServerAcls::Unknown));
+        gate.set_server_acls(self.state());
         async move {
             let (mut changes, mut is_failing) = (tracker.changes(), false);
-            while !self.saved.is_some_and(|it| it.is_enforced) {
+            while self.saved.is_none_or(|it| it.is_enforced != Some(true)) {
                 let _ = timeout(POLL_INTERVAL, changes.changed()).await;
-                if !self.memory.is_enforced
-                    && let Some(is_enforced) = servers_enforce(&catalog, &tracker)
+                if self.memory.is_enforced != Some(true)
+                    && let Some(policy) = strictest_policy(&catalog, &tracker)
                 {
-                    self.memory =
-                        Memory { is_enforced, keeps_discovery: self.memory.keeps_discovery || !is_enforced };
-                    gate.set_server_acls(self.or_enforced(ServerAcls::Off));
+                    self.memory.is_enforced = Some(policy != Policy::NotEnforced);
+                    self.memory.keeps_discovery |= policy != Policy::Deny;
+                    gate.set_server_acls(self.state());
+                } else if gate.server_acls() == ServerAcls::Unknown
+                    && matches!(tracker.state(), StoreState::None | StoreState::Private)
+                    && catalog.is_complete()
+                    && !catalog.is_alone()
+                    && !any_member_enforces(&catalog)
+                {
+                    // The cluster has no servers. That is not saved, because it may still get some.
+                    gate.set_server_acls(ServerAcls::Off);
                 }
                 if self.saved != Some(self.memory) {
                     match files::replace(self.path.clone(), serde_json::json!(self.memory).to_string()).await
@@ -101,14 +128,21 @@ impl ServerAclWatch {
         }
     }
 
-    const fn or_enforced(&self, otherwise: ServerAcls) -> ServerAcls {
-        let Memory { is_enforced, keeps_discovery } = self.memory;
-        if is_enforced { ServerAcls::Enforced { keeps_discovery } } else { otherwise }
+    const fn state(&self) -> ServerAcls {
+        match self.memory.is_enforced {
+            None => ServerAcls::Unknown,
+            Some(false) => ServerAcls::Off,
+            Some(true) => ServerAcls::Enforced { keeps_discovery: self.memory.keeps_discovery },
+        }
     }
 }
 
-/// `None` if no server has said so either way.
-fn servers_enforce(catalog: &LiveCatalog, tracker: &StoreTracker) -> Option<bool> {
+fn any_member_enforces(catalog: &LiveCatalog) -> bool {
+    hosts_by_rules(catalog.node()).iter().any(|it| it.mode == Mode::Enforced)
+}
+
+/// `None` if no server has announced one.
+fn strictest_policy(catalog: &LiveCatalog, tracker: &StoreTracker) -> Option<Policy> {
     let Location { state, replication, .. } = tracker.location();
     let mut servers = Vec::from_iter(state.host().map(str::to_owned));
     servers.extend(replication.iter().flat_map(|it| it.replicas.iter().chain(&it.spares)).cloned());
@@ -116,5 +150,12 @@ fn servers_enforce(catalog: &LiveCatalog, tracker: &StoreTracker) -> Option<bool
         servers = tracker.live_servers();
     }
     let registry = catalog.node().registry();
-    servers.iter().filter_map(|name| announced_mode(&registry, name)).map(|mode| mode == Mode::Enforced).max()
+    let policy_of = |name: &String| {
+        Some(match announced_mode(&registry, name)? {
+            Mode::Enforced if announces_default_allow(&registry, name) => Policy::Allow,
+            Mode::Enforced => Policy::Deny,
+            Mode::Off | Mode::Trial => Policy::NotEnforced,
+        })
+    };
+    servers.iter().filter_map(policy_of).max()
 }

@@ -43,6 +43,7 @@ fn a_new_client_refuses_requests_until_it_has_acls() {
     world.crash_and_restart(CLIENT);
     assert_eq!(statuses(&mut world), [403; 5]);
     assert_error(&world.request(CLIENT, "POST", "/v1/control/list-keys", ""), 403, "acl.enabled");
+    assert_error(&world.get(CLIENT, "/v1/catalog/services?dc=other"), 403, "acl.enabled");
     assert!(world.get(CLIENT, "/v1/control/examine").text().contains("acls-missing"));
     assert_eq!(
         ["", ROOT].map(|it| world.put(CLIENT, &format!("/v1/kv/a?token={it}"), "").status),
@@ -73,8 +74,15 @@ fn an_upgrade_or_a_rollout_of_acls_keeps_discovery() {
     upgraded.disk(CLIENT, |disk| std::fs::remove_file(disk.dir.join("server-acls.json")).unwrap());
     assert_eq!(statuses(&mut upgraded), [200, 200, 403, 403, 403]);
 
+    let mut allowing = world(true);
+    allowing.hosts[SERVER].config["consul"]["acl"]["default_policy"] = "allow".into();
+    assert_eq!(statuses(&mut allowing), [200, 200, 403, 403, 403]);
+
     let mut world = world(false);
     assert_eq!(statuses(&mut world), [200; 5]);
+    world.crash(SERVER);
+    world.crash_and_restart(CLIENT);
+    assert_eq!(world.get(CLIENT, "/v1/operator/keyring").status, 200);
     world.hosts[SERVER].config = server(true);
     world.crash(SERVER);
     assert_eq!(statuses(&mut world), [200, 200, 403, 403, 403]);

@@ -239,6 +239,10 @@ async fn serve_remote(
     request: &Request,
     datacenter: &str,
 ) -> Result<Response, Response> {
+    let caller = api.control.gate().identify_for(request.credentials, endpoint.scope_of(request));
+    if caller.bypasses_servers() && !endpoint.stored {
+        caller.check(endpoint.need, "")?;
+    }
     api.catalog.check_ready().await?;
     api.federation.settled().await;
     if !api.federation.knows(datacenter) {

@@ -76,6 +76,10 @@ impl Connection<'_> {
 
     fn authorize(&self, need: Need, request: &Request, name: &str) -> Result<(), Denied> {
         let caller = &self.caller;
+        // The operation checks its own permission, and those on the agent itself need no server.
+        if caller.bypasses_servers() && matches!(request, Request::Call(_)) {
+            return Ok(());
+        }
         caller.check_command(need, name)?;
         self.check_token()?;
         match request {
