@@ -41,7 +41,7 @@ fn renewed_certificates_take_effect_without_a_signal() {
             metrics.lines().find_map(|it| it.strip_prefix("tidings_store_tls_expiry_timestamp_seconds "));
         (expiry.unwrap().parse::<i64>().unwrap() - chrono::Utc::now().timestamp() + 43_200) / 86_400
     };
-    // Only a reload shows that the main loop is running.
+    // The reload waits for the main loop, which takes the first fingerprint.
     call("PUT", "/v1/agent/reload");
     assert_eq!(days_left(), 365);
 

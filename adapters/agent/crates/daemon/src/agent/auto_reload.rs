@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use chrono::{DateTime, Utc};
 use tidings_agent_config::WatchedFiles;
 use tidings_agent_runtime::env;
 use tokio::time::{Instant, sleep};
@@ -20,8 +21,11 @@ pub(super) struct AutoReload {
 }
 
 impl AutoReload {
-    pub(super) fn new(files: Option<WatchedFiles>) -> AutoReload {
-        AutoReload { loaded: files.as_ref().map(WatchedFiles::fingerprint), files, failed_at: None }
+    pub(super) fn new(files: Option<WatchedFiles>, started: DateTime<Utc>) -> AutoReload {
+        // A certificate may have been renewed while the agent was starting.
+        let loaded =
+            files.as_ref().and_then(|it| Some(it.fingerprint()).filter(|_| !it.have_changed_since(started)));
+        AutoReload { files, loaded, failed_at: None }
     }
 
     pub(super) fn on_reload(&mut self, files: Option<WatchedFiles>) {

@@ -94,7 +94,7 @@ impl MainLoop<'_> {
         let telemetry = telemetry::send(agent, self.config);
         let discovery = mdns::discover(agent.control(), self.config);
         tokio::pin!(retried, telemetry, discovery);
-        let mut auto_reload = AutoReload::new(WatchedFiles::new(self.flags, &self.settings));
+        let mut auto_reload = AutoReload::new(WatchedFiles::new(self.flags, &self.settings), agent.started);
         let mut reloads = agent.reloads.lock().await;
         loop {
             let signal = task::select! {

@@ -30,6 +30,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use chrono::{DateTime, Utc};
 use tidings_agent_access::Caller;
 use tidings_agent_api::blued::Rest;
 use tidings_agent_api::consul;
@@ -78,6 +79,7 @@ pub struct Agent {
     handlers: Arc<Handlers>,
     dispatcher: JoinHandle<()>,
     name_lost: watch::Receiver<bool>,
+    started: DateTime<Utc>,
 }
 
 impl Agent {
@@ -183,6 +185,7 @@ impl Agent {
             blued: Arc::default(),
             caller: Caller::default(),
         };
+        let started = parts.started;
         let parts = parts.serve(config, &operator, rpc_addr).await?;
         if let Some(rest) = &parts.rest {
             operator.blued.get_or_init(|| rest.blued().clone());
@@ -230,6 +233,7 @@ impl Agent {
             handlers,
             dispatcher,
             name_lost,
+            started,
         })
     }
 

@@ -54,6 +54,8 @@ const LAST_WRITE_TIME: Duration = Duration::from_secs(5);
 
 /// The parts before the node runs.
 pub(super) struct BoundParts {
+    /// Precedes the reading of any certificate.
+    pub(super) started: DateTime<Utc>,
     http: Option<consul::Bound>,
     rest: Option<blued::Bound>,
     dns: Option<dns::Bound>,
@@ -80,7 +82,7 @@ impl BoundParts {
         thread: &NodeThread,
         log: &Log,
     ) -> Result<(BoundParts, SnapshotMembers), StartError> {
-        let registry = &config.registry;
+        let (registry, started) = (&config.registry, env::now());
         let store_tls = registry.store_tls.load().map_err(ConfigError::from)?;
         if let Some(problem) = store_tls.own_problem() {
             log.warn("store", format_args!("{}", TlsError::Own(problem)));
@@ -123,6 +125,7 @@ impl BoundParts {
         let joins = has_seeds || !members.known.is_empty() || config.mdns.is_some();
         Ok((
             BoundParts {
+                started,
                 http,
                 rest,
                 dns,

@@ -4,6 +4,8 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 
+use chrono::{DateTime, Utc};
+
 use super::Flags;
 use crate::input::sources::{self, Source};
 use crate::settings::values::Settings;
@@ -34,18 +36,24 @@ impl WatchedFiles {
     /// Changes when a file is written, added, removed or replaced, even behind a symbolic link. Blocks.
     pub fn fingerprint(&self) -> u64 {
         let mut hasher = DefaultHasher::new();
-        for (path, has_any_name) in &self.0 {
-            let files = match sources::list(path) {
-                Ok(listed) if *has_any_name => [listed.configuration, listed.others].concat(),
-                Ok(listed) => listed.configuration,
-                Err(_) => vec![path.clone()],
-            };
-            for file in files {
-                let version =
-                    file.metadata().ok().map(|it| (it.ino(), it.len(), it.ctime(), it.ctime_nsec()));
-                (file, version).hash(&mut hasher);
-            }
+        for file in self.files() {
+            let version = file.metadata().ok().map(|it| (it.ino(), it.len(), it.ctime(), it.ctime_nsec()));
+            (file, version).hash(&mut hasher);
         }
         hasher.finish()
+    }
+
+    /// Blocks.
+    pub fn have_changed_since(&self, time: DateTime<Utc>) -> bool {
+        let time = (time.timestamp(), time.timestamp_subsec_nanos().into());
+        self.files().any(|file| file.metadata().is_ok_and(|it| (it.ctime(), it.ctime_nsec()) >= time))
+    }
+
+    fn files(&self) -> impl Iterator<Item = PathBuf> {
+        self.0.iter().flat_map(|(path, has_any_name)| match sources::list(path) {
+            Ok(listed) if *has_any_name => [listed.configuration, listed.others].concat(),
+            Ok(listed) => listed.configuration,
+            Err(_) => vec![path.clone()],
+        })
     }
 }
