@@ -61,6 +61,8 @@ pub(crate) struct Replay {
     indexes: BTreeMap<u64, u64>,
     /// When a session was made or renewed.
     times: HashMap<String, Instant>,
+    /// When the latest request was sent. A TTL starts between that and the response, which waits for the disk.
+    sent: Instant,
     wrong: Vec<String>,
     /// Cases that may differ, and whether one of that name does.
     excused: BTreeMap<String, bool>,
@@ -83,6 +85,7 @@ impl Replay {
             ids: HashMap::new(),
             indexes: BTreeMap::new(),
             times: HashMap::new(),
+            sent: Instant::now(),
             wrong: Vec::new(),
             excused: BTreeMap::new(),
             compared: 0,
@@ -126,6 +129,7 @@ impl Replay {
             } else if blocks && !id.starts_with("cli-") {
                 self.blocked(recording, case).await;
             } else {
+                self.sent = Instant::now();
                 let answer = self.send_case(case).await;
                 self.compare(recording, case, &answer);
             }
@@ -198,6 +202,7 @@ impl Replay {
     async fn step(&mut self, step: &str) {
         let (word, rest) = step.split_once(' ').unwrap_or((step, ""));
         let (first, second) = rest.split_once(' ').unwrap_or((rest, ""));
+        self.sent = Instant::now();
         match word {
             "kill" | "start" | "leave" => {
                 let (mut fate, word) = (std::mem::replace(&mut self.fate, Box::new(|_| {})), word.to_owned());
@@ -237,7 +242,7 @@ impl Replay {
                 let answer = send(self.target, word, &path, &[], second).await;
                 assert_eq!(answer.status, 200, "{step}: {}", answer.text());
                 if let Some(id) = first.strip_prefix("/v1/session/renew/") {
-                    self.times.insert(id.to_owned(), Instant::now());
+                    self.times.insert(id.to_owned(), self.sent);
                 }
             }
         }
@@ -258,7 +263,7 @@ impl Replay {
     fn learn(&mut self, recorded: &str, answer: &Response) {
         let ours = answer.json()["ID"].as_str().unwrap().to_owned();
         self.ids.insert(recorded.to_owned(), ours);
-        self.times.insert(recorded.to_owned(), Instant::now());
+        self.times.insert(recorded.to_owned(), self.sent);
     }
 
     /// A recorded text with our IDs.
