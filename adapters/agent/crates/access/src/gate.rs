@@ -315,7 +315,7 @@ impl Gate {
 
     /// Counts and logs a failed request that needs no token, such as a login.
     pub fn record_failure(&self, path: &str, credentials: Credentials, why: &str) {
-        let from = credentials.from.map(|from| format!(" from {}", from.to_canonical())).unwrap_or_default();
+        let from = credentials.origin();
         self.record(
             Verdict::Refused,
             true,

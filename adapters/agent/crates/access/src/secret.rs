@@ -126,6 +126,19 @@ pub struct Credentials {
 
 impl Credentials {
     pub const DNS: Credentials = Credentials { identity: Identity::Dns, from: None };
+
+    /// ` from ADDRESS` for a log line, or nothing if the address is unknown.
+    pub fn origin(self) -> impl fmt::Display {
+        FromAddress(self)
+    }
+}
+
+struct FromAddress(Credentials);
+
+impl fmt::Display for FromAddress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.from.map_or(Ok(()), |from| write!(f, " from {}", from.to_canonical()))
+    }
 }
 
 #[cfg(test)]

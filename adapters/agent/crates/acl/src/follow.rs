@@ -360,9 +360,7 @@ impl Follower<'_> {
         })?;
         let [services, nodes] = [token.services, token.nodes].map(Vec::from_iter);
         let rights = self.compiler.combine(compiled, &services, &nodes, conditions.allows_by_default);
-        let name = if hash == Hash::ANONYMOUS { ANONYMOUS.to_owned() } else { token.id.clone() };
-        let spec =
-            TokenSpec { name, expires: token.expires.as_deref().map(parse_expiry), ..TokenSpec::default() };
+        let spec = token_spec(hash, &token.id, token.expires.as_deref());
         let sources = token.sources.into_iter().chain(token.policies).collect();
         Ok(CachedToken::new(token.id, spec, rights, sources, self.circumstances.is_verified))
     }
@@ -383,4 +381,9 @@ impl Follower<'_> {
             true,
         )
     }
+}
+
+fn token_spec(hash: Hash, id: &str, expires: Option<&str>) -> TokenSpec {
+    let name = if hash == Hash::ANONYMOUS { ANONYMOUS } else { id };
+    TokenSpec { name: name.to_owned(), expires: expires.map(parse_expiry), ..TokenSpec::default() }
 }

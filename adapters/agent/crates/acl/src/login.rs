@@ -125,8 +125,7 @@ impl Call<'_> {
         token.metadata.issuer = method.metadata.issuer;
         let id = token.id.clone();
         let response = self.save(draft, token).await?;
-        let from =
-            request.credentials.from.map(|it| format!(" from {}", it.to_canonical())).unwrap_or_default();
+        let from = request.credentials.origin();
         let node = request.forwarded_by.as_deref().unwrap_or(self.agent.name());
         let subject = String::from_iter(claims.subject.chars().take(256));
         self.agent.log.info(

@@ -14,8 +14,8 @@ use crate::model::{AuthMethod, BindingRule, Grants, Object, Record};
 /// As in Consul. Clocks may differ by a good part of a shorter lifetime.
 pub(crate) const LIFETIME_MIN: Duration = Duration::from_secs(60);
 
-/// Why any store would reject the import of an object. A binding rule is checked against its auth method in `methods`.
-pub fn import_problem(object: &Object, methods: &[AuthMethod]) -> Option<String> {
+/// Why any store would reject the import of an object. A binding rule is checked against its auth `method`, if given.
+pub fn import_problem(object: &Object, method: Option<&AuthMethod>) -> Option<String> {
     let result = match object {
         Object::Token(it) => grants(&it.grants).and(encode_within_limit(it)),
         Object::Policy(it) => {
@@ -24,7 +24,6 @@ pub fn import_problem(object: &Object, methods: &[AuthMethod]) -> Option<String>
         Object::Role(it) => name(it, true).and(grants(&it.grants)).and(encode_within_limit(it)),
         Object::AuthMethod(it) => auth_method(it).and(encode_within_limit(it)),
         Object::BindingRule(it) => {
-            let method = methods.iter().find(|method| method.name.eq_ignore_ascii_case(&it.auth_method));
             method.map_or(Ok(()), |method| binding_rule(it, method)).and(encode_within_limit(it))
         }
     };

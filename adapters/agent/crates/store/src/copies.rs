@@ -11,11 +11,11 @@ use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 use crate::StoreBackend;
-use crate::forward::replica_reads::{ACCEPT_TIMEOUT, FAILOVER_TIME, OWN_COPY};
+use crate::forward::replica_reads::{ACCEPT_TIMEOUT, OWN_COPY};
 use crate::forward::{STORE_ID, read_answer, write_request};
 use crate::reads::Snapshot;
 use crate::service::StoreService;
-use crate::tracker::Location;
+use crate::tracker::{FAILOVER_TIME, Location};
 
 /// The contents of the files of a replica that has restarted without a quorum. They are read once per outage.
 pub(crate) type FileCopy = Arc<Mutex<Option<Snapshot>>>;

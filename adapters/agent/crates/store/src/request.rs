@@ -26,11 +26,11 @@ pub const ACL: &str = "/v1/acl/";
 
 /// The scope that a token needs for a request to the store.
 pub fn scope_of(request: &Request) -> Scope {
-    if request.method == Method::GET && request.params.consistency() == Ok("stale") {
-        Scope::Status
-    } else {
-        Scope::Full
-    }
+    if is_stale_read(request) { Scope::Status } else { Scope::Full }
+}
+
+fn is_stale_read(request: &Request) -> bool {
+    request.method == Method::GET && request.params.consistency() == Ok("stale")
 }
 
 pub struct StoreRequest<'a> {
@@ -102,7 +102,7 @@ impl<'a> StoreRequest<'a> {
             None if http.path.starts_with("/v1/session/renew/") || http.path == TOKENS => Kind::Renewal,
             None => Kind::Write,
         };
-        let is_stale = is_read && http.params.consistency() == Ok("stale");
+        let is_stale = is_stale_read(&http);
         StoreRequest { http, subject, kind, wait, is_stale, is_from_member, cache_key: OnceLock::new() }
     }
 

@@ -199,7 +199,7 @@ impl Run<'_> {
                 Some((kind, name)) => {
                     Some(format!("it can bind {} {name:?}, which was not imported", kind.singular()))
                 }
-                None => import_problem(&Object::BindingRule(rule.clone()), std::slice::from_ref(method)),
+                None => import_problem(&Object::BindingRule(rule.clone()), Some(method)),
             }
         };
         let mut own = rules.iter().filter(|it| it.auth_method.eq_ignore_ascii_case(&method.name));
@@ -260,7 +260,7 @@ impl Run<'_> {
 
     /// Returns why the store rejects the object, if it does.
     async fn write(&self, object: Object) -> Result<Option<String>, ApiError> {
-        let problem = import_problem(&object, &[]);
+        let problem = import_problem(&object, None);
         if problem.is_some() || self.is_dry_run {
             return Ok(problem);
         }

@@ -7,7 +7,6 @@ use tidings_agent_runtime::util::quote::EscapedText;
 
 use super::{Caller, shown};
 use crate::gate::Verdict;
-use crate::secret::Credentials;
 
 impl Caller {
     /// Counts a request and logs it: `WHAT by TOKEN from ADDRESS VIA: OUTCOME`. `what` must not have secrets.
@@ -29,7 +28,7 @@ impl Caller {
         };
         let verdict = if it.enforce || remark.is_none() { verdict } else { Verdict::WouldRefuse };
         let name = it.invalid.as_ref().unwrap_or(&it.token.spec.name);
-        let (what, via, from) = (Printable(what), Printable(via), FromAddress(self.credentials));
+        let (what, via, from) = (Printable(what), Printable(via), self.credentials.origin());
         let outcome = remark.as_ref().map_or(outcome, |remark| remark as &dyn fmt::Display);
         gate.record(verdict, is_change, format_args!("{what} by {name}{from}{via}: {outcome}"));
     }
@@ -41,13 +40,5 @@ struct Printable<'a>(fmt::Arguments<'a>);
 impl fmt::Display for Printable<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", EscapedText(&shown(self.0.to_string())))
-    }
-}
-
-struct FromAddress(Credentials);
-
-impl fmt::Display for FromAddress {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.from.map_or(Ok(()), |from| write!(f, " from {}", from.to_canonical()))
     }
 }

@@ -6,15 +6,13 @@ use std::time::Duration;
 use tidings_agent_access::{Hash, Level, Resource, Scope};
 use tidings_agent_runtime::threads::bulk;
 use tidings_agent_runtime::util::mutex::lock;
-use tidings_agent_store::tracker::{Location, StoreState, StoreTracker};
+use tidings_agent_store::tracker::{FAILOVER_TIME, Location, StoreState, StoreTracker};
 use tidings_agent_store::{ApiError, StoreError};
 use tokio::time::{Instant, timeout};
 
 use super::{Follower, PAUSE, TIMEOUT, WATCH_TIME, data_dir_token, request_for};
 use crate::resolve::{Reply, resolve_in_own_copy};
 
-/// An election normally ends within this time.
-const FAILOVER_TIME: Duration = Duration::from_secs(2);
 /// The pause after no copy of the store was usable.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
@@ -29,17 +27,14 @@ pub(super) struct CopyRequests {
 
 /// Returns when waiting for the store would only delay the fallback. `is_down`: the previous request has failed.
 pub(super) async fn detected(tracker: &StoreTracker, is_down: bool, has_saved: bool) -> StoreError {
-    let is_gone = |it: &Option<Location>| match it.as_ref().map(|it| &it.state) {
-        Some(StoreState::Leaderless(_)) => true,
+    let is_gone = |state: &StoreState| match state {
+        StoreState::Leaderless(_) => true,
         // There is no replica to ask, and the host may respond although it is marked as failed.
-        Some(StoreState::Away(_)) => !is_down,
-        Some(StoreState::Starting) => !is_down && has_saved,
+        StoreState::Away(_) => !is_down,
+        StoreState::Starting => !is_down && has_saved,
         _ => false,
     };
-    let (mut changes, patience) = (tracker.changes(), if is_down { PAUSE } else { FAILOVER_TIME });
-    while changes.wait_for(is_gone).await.is_ok()
-        && timeout(patience, changes.wait_for(|it| !is_gone(it))).await.is_ok()
-    {}
+    tracker.wait_for_lasting(if is_down { PAUSE } else { FAILOVER_TIME }, is_gone).await;
     tracker.state().error().unwrap_or(StoreError::NoLeader)
 }
 

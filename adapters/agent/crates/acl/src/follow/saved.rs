@@ -11,12 +11,13 @@ use chrono::DateTime;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use tidings_agent_access::cache::{CachedToken, Contents};
-use tidings_agent_access::{ANONYMOUS, Hash, Level, Resource, Rights, Rule, Scope, TokenSpec, sha256};
+use tidings_agent_access::{Hash, Level, Resource, Rights, Rule, Scope, sha256};
 use tidings_agent_runtime::env;
 use tidings_agent_web::response::written;
 
+use super::token_spec;
 use crate::compile::Compiler;
-use crate::model::{format_time, parse_expiry};
+use crate::model::format_time;
 
 const FORMAT: u32 = 1;
 /// Bytes of tokens and rules. The least recently used tokens are left out.
@@ -153,9 +154,7 @@ impl Saved {
         }
         let tokens = self.tokens.into_iter().map(|SavedToken { hash, id, expires, rules }| {
             let hash = Hash::parse(&hash)?;
-            let name = if hash == Hash::ANONYMOUS { ANONYMOUS.to_owned() } else { id.clone() };
-            let spec =
-                TokenSpec { name, expires: expires.as_deref().map(parse_expiry), ..TokenSpec::default() };
+            let spec = token_spec(hash, &id, expires.as_deref());
             let token = CachedToken::new(id, spec, rights.get(rules)?.clone(), Vec::new(), false);
             Some((hash, Arc::new(token.limited_to(Scope::Discovery))))
         });

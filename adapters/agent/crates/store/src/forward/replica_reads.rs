@@ -8,12 +8,11 @@ use tidings_agent_access::Credentials;
 use tidings_agent_web::request::Request;
 use tidings_agent_web::response::{INDEX, LAST_CONTACT, Response};
 use tidings_tokio::Handle;
-use tokio::time::timeout;
 
 use super::download::{DOWNLOAD, INLINE};
 use super::message::{STORE_ID, read_answer, write_request_as};
 use crate::request::SNAPSHOT;
-use crate::tracker::{Location, StoreState, StoreTracker};
+use crate::tracker::{FAILOVER_TIME, Location, StoreState, StoreTracker};
 
 /// The parameter that asks a replica to read its own copy.
 pub(crate) const OWN_COPY: &str = "store-copy";
@@ -21,17 +20,10 @@ pub(crate) const OWN_COPY: &str = "store-copy";
 pub(crate) const ACCEPT_TIMEOUT: Duration = Duration::from_millis(750);
 /// For this agent's own replica, the timeout includes the work.
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(300);
-/// A blocking query stays with the leader's successor if there is one within this time.
-pub(crate) const FAILOVER_TIME: Duration = Duration::from_secs(2);
 
 /// Waits until there has been no leader for [`FAILOVER_TIME`].
 pub(super) async fn lasting_outage(tracker: &StoreTracker) {
-    let is_leaderless =
-        |it: &Option<Location>| it.as_ref().is_some_and(|it| matches!(it.state, StoreState::Leaderless(_)));
-    let mut changes = tracker.changes();
-    while changes.wait_for(is_leaderless).await.is_ok()
-        && timeout(FAILOVER_TIME, changes.wait_for(|it| !is_leaderless(it))).await.is_ok()
-    {}
+    tracker.wait_for_lasting(FAILOVER_TIME, |state| matches!(state, StoreState::Leaderless(_))).await;
 }
 
 /// The first response that is recent enough and has at least this index, and its index.

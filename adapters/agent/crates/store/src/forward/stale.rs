@@ -17,11 +17,11 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use super::download::REFERRAL;
 use super::last_known::Known;
 use super::message::{read_answer, write_request_as};
-use super::replica_reads::{self, FAILOVER_TIME, lasting_outage};
+use super::replica_reads::{self, lasting_outage};
 use super::send::{Failure, PAUSE, Progress};
 use super::{Forwarder, Reply, STORE_ID, StoreHost};
 use crate::request::{KEYS, Kind, StoreRequest};
-use crate::tracker::StoreState;
+use crate::tracker::{FAILOVER_TIME, StoreState};
 use crate::types::{StoreError, WaitOptions};
 
 /// How long a stale read waits for a store that seems to be unreachable, in case it has just returned.

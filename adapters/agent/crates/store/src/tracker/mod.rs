@@ -28,7 +28,7 @@ use tidings_core::registry::REPLICA_PROPERTY;
 use tidings_core::{Event, MemberEventKind, Status};
 use tidings_tokio::{Events, Notice};
 use tokio::sync::{Notify, watch};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use self::context::Context;
 pub(crate) use self::context::OwnBackend;
@@ -47,6 +47,8 @@ use super::announce::{self, HostedStore, SERVICE};
 use crate::statement::MEMORY_PROPERTY;
 use crate::tls::StoreTls;
 
+/// An election normally ends within this time, so requests wait this long for the leader's successor.
+pub const FAILOVER_TIME: Duration = Duration::from_secs(2);
 /// An update reads a property of every member. It is followed by a pause this many times as long as it took, which bounds
 /// its share of the CPU in a large cluster.
 const PAUSE_FACTOR: u32 = 20;
@@ -171,6 +173,15 @@ impl StoreTracker {
     /// Notifies of changes of the state, except for those of `write_error`.
     pub fn changes(&self) -> watch::Receiver<Option<Location>> {
         self.0.location.subscribe()
+    }
+
+    /// Waits until the state has met `condition` for `duration` without interruption.
+    pub async fn wait_for_lasting(&self, duration: Duration, condition: impl Fn(&StoreState) -> bool) {
+        let is_met = |it: &Option<Location>| it.as_ref().is_some_and(|it| condition(&it.state));
+        let mut changes = self.changes();
+        while changes.wait_for(is_met).await.is_ok()
+            && timeout(duration, changes.wait_for(|it| !is_met(it))).await.is_ok()
+        {}
     }
 
     fn backend(&self) -> Option<Arc<dyn OwnBackend>> {
