@@ -232,7 +232,7 @@ impl StoreService {
             }
             if let Some(error) = self.give_up(request, failure, &mut progress) {
                 let recalled = self.forwarder.recall_after(request, &error);
-                return recalled.map(Served::Forwarded).ok_or_else(|| self.explain(error).into());
+                return recalled.map(Served::Forwarded).ok_or_else(|| self.explain(error, progress).into());
             }
             self.pause(tried.as_deref(), request.wait.map(|_| progress.deadline())).await;
         }
@@ -250,7 +250,11 @@ impl StoreService {
             Failure::Final(error) => return Some(error),
             // The time that a blocking query has spent waiting for a change does not count.
             Failure::Interrupted(_) if is_waiting => progress.restart_deadline(),
-            _ if Instant::now() + PAUSE < progress.deadline() => {}
+            Failure::Retry(error) | Failure::Interrupted(error)
+                if Instant::now() + PAUSE < progress.deadline() =>
+            {
+                progress.on_retry(error)
+            }
             Failure::Retry(error) if is_waiting && self.forwarder.outlasts(request, &error) => {
                 progress.restart_deadline()
             }
@@ -277,7 +281,7 @@ impl StoreService {
     }
 
     /// Adds to a bare "No cluster leader" why the store has not responded.
-    fn explain(&self, error: StoreError) -> StoreError {
+    fn explain(&self, error: StoreError, progress: Progress) -> StoreError {
         let (state, tls) = (self.tracker.state(), self.tracker.tls());
         if matches!(error, StoreError::NoLeader | StoreError::NotTaken(_))
             && let Some(host) = state.host().filter(|_| tls.is_required())
@@ -290,7 +294,8 @@ impl StoreService {
         }
         match (error, state) {
             (StoreError::NoLeader, StoreState::At { host }) => {
-                StoreError::NotTaken(format!("the store host {} is not responding", Quoted(&host)))
+                let silence = || format!("the store host {} is not responding", Quoted(&host));
+                StoreError::NotTaken(progress.into_late_refusal().unwrap_or_else(silence))
             }
             (StoreError::NoLeader, state) => state.error().unwrap_or(StoreError::NoLeader),
             (error, _) => error,

@@ -255,3 +255,30 @@ fn a_hundred_thousand_keys_are_listed_through_another_agent() {
         forwarded.len()
     );
 }
+
+/// Depending on the round trip, the deadline interrupts the last attempt.
+#[test]
+fn the_reason_for_a_refusal_reaches_the_client_at_any_latency() {
+    let dir = tempfile::tempdir().unwrap();
+    for words in ["tls ca create", "tls cert create -server"] {
+        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_tidings"));
+        assert!(command.args(words.split(' ')).current_dir(&dir).output().unwrap().status.success());
+    }
+    let mut world = World::new(1, None);
+    world.defaults = json!({"encrypt_key": crate::acls::GOSSIP_KEY});
+    let host = json!({
+        "store": true,
+        "store_tls": "require",
+        "store_tls_ca_file": dir.path().join("consul-agent-ca.pem"),
+        "store_tls_cert_file": dir.path().join("dc1-server-consul-0.pem"),
+        "store_tls_key_file": dir.path().join("dc1-server-consul-0-key.pem"),
+    });
+    world.launch("host", host);
+    let client = world.launch("client", json!({}));
+    world.run(secs(5));
+    for round_trip in (20..200).step_by(30) {
+        world.set_round_trip(client, millis(round_trip));
+        let reply = world.put(client, "/v1/kv/key", "");
+        assert!(reply.text().contains("it requires TLS"), "{round_trip} ms: {reply:?}");
+    }
+}

@@ -155,11 +155,13 @@ pub(crate) struct Progress {
     deadline: Instant,
     /// The ID of an upload in parts, and how many of its bytes the store host has accepted.
     pub(super) upload: Option<(String, usize)>,
+    /// Why the store refused the previous attempt, if that was shortly before the deadline.
+    late_refusal: Option<String>,
 }
 
 impl Progress {
     pub(crate) fn new() -> Progress {
-        Progress { deadline: Instant::now() + ACCEPT_TIMEOUT, upload: None }
+        Progress { deadline: Instant::now() + ACCEPT_TIMEOUT, upload: None, late_refusal: None }
     }
 
     /// The time by which the store must have accepted the request. Executing it may take longer.
@@ -168,6 +170,20 @@ impl Progress {
     }
 
     pub(crate) fn restart_deadline(&mut self) {
-        self.deadline = Instant::now() + ACCEPT_TIMEOUT;
+        (self.deadline, self.late_refusal) = (Instant::now() + ACCEPT_TIMEOUT, None);
+    }
+
+    pub(crate) fn on_retry(&mut self, error: StoreError) {
+        self.late_refusal = match error {
+            StoreError::NotTaken(reason) if Instant::now() + ACCEPT_TIMEOUT / 2 > self.deadline => {
+                Some(reason)
+            }
+            _ => None,
+        };
+    }
+
+    /// The last attempt may have had too little time to get the same refusal as the one before it.
+    pub(crate) fn into_late_refusal(self) -> Option<String> {
+        self.late_refusal.filter(|_| Instant::now() >= self.deadline)
     }
 }
