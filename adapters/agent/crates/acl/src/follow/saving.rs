@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read as _};
+use std::mem::discriminant;
 use std::path::Path;
 use std::sync::Mutex;
 use std::time::Duration;
@@ -102,10 +103,10 @@ pub(super) async fn run(shared: &Shared, position: &Mutex<Position>) {
     let gate = &shared.store.context().gate;
     let mut versions = gate.cache().versions();
     let mut written = path.exists().then(|| (Version::default(), lock(position).clone()));
-    let mut is_failing = false;
+    let mut failure = None;
     while versions.changed().await.is_ok() {
         let current = (*versions.borrow_and_update(), lock(position).clone());
-        let (path, rejections) = (path.clone(), current.0.rejections);
+        let (path, rejections, is_failing) = (path.clone(), current.0.rejections, failure.is_some());
         let work = if !is_enabled(gate) {
             if written.take().is_none() && !is_failing {
                 continue;
@@ -125,14 +126,14 @@ pub(super) async fn run(shared: &Shared, position: &Mutex<Position>) {
             continue;
         };
         let error = work.await.ok().and_then(Result::err);
-        match error.as_ref().filter(|_| !is_failing) {
+        match error.as_ref().filter(|it| failure != Some(discriminant(*it))) {
             Some(error @ SaveError::Write(_)) => gate.log().warn("access", format_args!("{error}")),
             Some(error) => gate.log().error("access", format_args!("{error}")),
             None => {}
         }
-        is_failing = error.is_some();
+        failure = error.as_ref().map(discriminant);
         let _ = timeout(PAUSE, versions.wait_for(|it| it.rejections != rejections)).await;
-        if !is_failing {
+        if failure.is_none() {
             versions.mark_changed();
         }
     }
