@@ -171,7 +171,7 @@ impl Cluster {
     /// The live members that do not acknowledge a ping.
     async fn silent(&self) -> BTreeSet<String> {
         let ping = Query { name: "_serf_ping".to_owned(), request_ack: true, ..Query::default() };
-        let mut silent = self.with_status("alive").await.unwrap_or_default();
+        let [mut silent] = self.names_by_status(["alive"]).await.unwrap_or_default();
         for _ in 0..PINGS {
             let Ok(mut answers) = self.client.query(ping.clone()).await else { break };
             while !silent.is_empty()
@@ -185,9 +185,14 @@ impl Cluster {
         silent
     }
 
-    async fn with_status(&self, status: &str) -> Result<BTreeSet<String>, RotationError> {
+    async fn names_by_status<const N: usize>(
+        &self,
+        statuses: [&str; N],
+    ) -> Result<[BTreeSet<String>; N], RotationError> {
         let members = self.client.members().await.map_err(|error| RotationError::Agent(error.to_string()))?;
-        Ok(members.into_iter().filter(|member| member.status == status).map(|member| member.name).collect())
+        Ok(statuses.map(|status| {
+            members.iter().filter(|it| it.status == status).map(|it| it.name.clone()).collect()
+        }))
     }
 }
 
@@ -367,12 +372,12 @@ async fn rotate(
         let Some(step) = rotation.next(&usage) else { return Ok(Ok(())) };
         if !matches!(step, Step::Install(_)) {
             // From here on, a member with only the old key cannot decrypt gossip.
-            let failed = or_halt!(cluster.with_status("failed").await);
+            let [failed, left, leaving] =
+                or_halt!(cluster.names_by_status(["failed", "left", "leaving"]).await);
             if !failed.is_empty() {
                 return Ok(Err(RotationError::Failed(failed)));
             }
-            report.left = or_halt!(cluster.with_status("left").await);
-            report.left.extend(or_halt!(cluster.with_status("leaving").await));
+            report.left = &left | &leaving;
         }
         or_halt!(cluster.carry_out(&step, &key).await);
         rotation.confirmed |= step == Step::Use;
