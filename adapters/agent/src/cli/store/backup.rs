@@ -8,6 +8,7 @@ use bytes::Bytes;
 use clap::Parser;
 use http::Method;
 use serde::{Deserialize, Serialize};
+use tidings_agent_access::Denied;
 use tidings_agent_command::connection::web::{DatacenterFlag, HttpFlags, RequestError};
 use tidings_agent_command::flags::Switch as _;
 use tidings_agent_command::terminal::{Context as _, Failure, Terminal};
@@ -225,7 +226,7 @@ async fn restore_online(
     let reply = store.wait(terminal, store.snapshot(Method::PUT, query, file.into())).await;
     reply.and_then(|reply| reply.json()).map_err(|error| match error {
         // Consul's tools match this text, so the agent adds nothing to it.
-        RequestError::Refused(why) if why.contains("ACL not found") => {
+        RequestError::Refused(why) if why.contains(&Denied::Unknown.to_string()) => {
             Failure::because("Error restoring", format_args!("{why}\n{NEW_STORE}"))
         }
         RequestError::Refused(why) => Failure::because("Error restoring", why),
