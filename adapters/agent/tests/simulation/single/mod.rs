@@ -3,6 +3,7 @@
 mod dev;
 mod forwarding;
 mod reboots;
+mod reloads;
 mod renames;
 mod watches;
 

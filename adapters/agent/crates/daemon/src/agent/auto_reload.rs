@@ -15,7 +15,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(60);
 
 pub(super) struct AutoReload {
     files: Option<WatchedFiles>,
-    /// The fingerprint at the start, or before the last automatic reload.
+    /// The fingerprint at the start, or before the last reload.
     loaded: Option<u64>,
     failed_at: Option<Instant>,
 }
@@ -28,6 +28,16 @@ impl AutoReload {
         AutoReload { files, loaded, failed_at: None }
     }
 
+    /// Keeps a change that a manual reload applies from causing an automatic one as well.
+    pub(super) async fn before_reload(&mut self) {
+        self.loaded = self.fingerprint().await;
+    }
+
+    async fn fingerprint(&self) -> Option<u64> {
+        let files = self.files.clone()?;
+        env::spawn_blocking(move || files.fingerprint()).await.ok()
+    }
+
     pub(super) fn on_reload(&mut self, files: Option<WatchedFiles>) {
         (self.files, self.failed_at) = (files, None);
     }
@@ -37,15 +47,15 @@ impl AutoReload {
     }
 
     /// Waits until a reload is due.
-    pub(super) async fn due(&mut self) {
-        let Some(files) = &self.files else { return std::future::pending().await };
+    pub(super) async fn due(&self) {
+        if self.files.is_none() {
+            return std::future::pending().await;
+        }
         let mut previous = None;
         loop {
-            let files = files.clone();
-            let current = env::spawn_blocking(move || files.fingerprint()).await.ok();
+            let current = self.fingerprint().await;
             let is_retry_due = self.failed_at.is_some_and(|at| at.elapsed() >= RETRY_PAUSE);
             if current == previous && (current != self.loaded || is_retry_due) {
-                self.loaded = current;
                 return;
             }
             previous = current;

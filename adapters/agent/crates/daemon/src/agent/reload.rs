@@ -47,6 +47,7 @@ impl MainLoop<'_> {
         auto_reload: &mut AutoReload,
     ) -> Result<(), ReloadError> {
         self.outputs.out.headline("Reloading configuration...");
+        auto_reload.before_reload().await;
         let advertised = self.config.core.advertise.ip();
         let answered_dns = self.served.answers_dns_at(advertised);
         let result = self.apply_all_or_nothing(agent).await;
