@@ -168,6 +168,8 @@ tests:
     interval: 1m
     input_series:
       - { series: 'tidings_store_tls_expiry_timestamp_seconds{instance="a"}', values: "1213200x90" }
+      - { series: 'tidings_store_tls_expiry_timestamp_seconds{instance="short-lived"}', values: "259200x90" }
+      - { series: 'tidings_store_tls_renewal_timestamp_seconds{instance="short-lived"}', values: "194400x90" }
       - { series: 'tidings_store_tls_problems{job="j", instance="a", cause="clock"}', values: "1x90" }
       - { series: 'tidings_store_tls_problems{job="j", instance="a", cause="ca"}', values: "0x90" }
     alert_rule_test:

@@ -130,7 +130,9 @@ groups:
             Renew the certificate in http_cert_file, and run `tidings reload`.
 
       - alert: TidingsStoreCertificateExpiring
-        expr: tidings_store_tls_expiry_timestamp_seconds - time() < 14 * 86400
+        expr: >-
+          tidings_store_tls_expiry_timestamp_seconds - time() < 14 * 86400
+          unless tidings_store_tls_renewal_timestamp_seconds > time()
         for: 10m
         labels:
           severity: warning

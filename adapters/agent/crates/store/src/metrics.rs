@@ -59,7 +59,11 @@ fn tls_metrics(tls: &StoreTls) -> Vec<Family> {
     });
     vec![
         Family::gauge(("store.tls.required", tls.is_required().into())),
-        Family::gauge(("store.tls.expiry.timestamp.seconds", expiry.timestamp().try_into().unwrap_or(0))),
+        Family::gauge(("store.tls.expiry.timestamp.seconds", expiry.at.timestamp().try_into().unwrap_or(0))),
+        Family::gauge((
+            "store.tls.renewal.timestamp.seconds",
+            expiry.renew_by.timestamp().try_into().unwrap_or(0),
+        )),
         Family { name: "store.tls.problems", series: series.into() },
     ]
 }

@@ -38,6 +38,19 @@ pub(crate) fn create_certificates(dir: &Path) {
     }
 }
 
+/// Creates `expiring`, a server certificate that has one of its 72 hours left.
+fn create_expiring_certificate(dir: &Path) {
+    let read = |name: &str| fs::read_to_string(dir.join(name)).unwrap();
+    let ca_key = rcgen::KeyPair::from_pem(&read("consul-agent-ca-key.pem")).unwrap();
+    let issuer = rcgen::Issuer::from_ca_cert_pem(&read(CA), ca_key).unwrap();
+    let (now, hour) = (std::time::SystemTime::now(), std::time::Duration::from_secs(3600));
+    let mut params = rcgen::CertificateParams::new(["server.dc1.consul".to_owned()]).unwrap();
+    (params.not_before, params.not_after) = ((now - 71 * hour).into(), (now + hour).into());
+    let key = rcgen::KeyPair::generate().unwrap();
+    fs::write(dir.join("expiring.pem"), params.signed_by(&key, &issuer).unwrap().pem()).unwrap();
+    fs::write(dir.join("expiring-key.pem"), key.serialize_pem()).unwrap();
+}
+
 /// An empty `certificate` stands for none.
 pub(crate) fn settings(mode: &str, ca: &str, certificate: &str) -> Value {
     let mut settings = json!({"encrypt_key": GOSSIP_KEY, "store_tls": mode, "store_tls_ca_file": ca});

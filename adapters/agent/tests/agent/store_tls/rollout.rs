@@ -171,6 +171,10 @@ async fn a_reload_rejects_bad_files_and_ends_connections_that_are_no_longer_trus
     super::run(dir, "tls cert create -server -days=3").unwrap();
     reload(dir, "a", host, &settings("require", CA, "dc1-server-consul-1")).await.unwrap();
     let (code, printed) = cluster.run("doctor");
+    assert_eq!(code, 0, "{printed}");
+    super::create_expiring_certificate(dir);
+    reload(dir, "a", host, &settings("require", CA, "expiring")).await.unwrap();
+    let (code, printed) = cluster.run("doctor");
     assert!(code != 0 && printed.contains("valid only until"), "{printed}");
 
     reload(dir, "client", &cluster.client, &settings("require", &format!("other/{CA}"), "")).await.unwrap();

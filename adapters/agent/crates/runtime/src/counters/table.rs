@@ -150,6 +150,8 @@ const SECTIONS: &[(&str, &[Row])] = &[
         ("store.tls.required", Gauge, "none", "1 if `store_tls` is `require`, and otherwise 0. Reported only with `store_tls`"),
         ("store.tls.expiry.timestamp.seconds", Gauge, "seconds",
             "Unix time at which this agent's certificate or its CA expires. Reported only with `store_tls`"),
+        ("store.tls.renewal.timestamp.seconds", Gauge, "seconds",
+            "Unix time from which that certificate or CA is due for renewal. Reported only with `store_tls`"),
         ("store.tls.problems", Gauge, "members",
             "Members that fail verification, including this agent. The label `cause` is `ca`, `name`, `clock`, `no_tls`, \
              `rejected` or `other`. Reported only with `store_tls`"),

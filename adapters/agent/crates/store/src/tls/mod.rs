@@ -19,11 +19,11 @@ mod session;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use chrono::{DateTime, Utc};
 use rustls::pki_types::CertificateDer;
 use thiserror::Error;
 use tidings_agent_runtime::util::mutex::lock;
 use tidings_agent_runtime::util::quote::EscapedText;
+use tidings_agent_web::tls::Expiry;
 pub use tidings_agent_web::tls::authorities::{Distrust, Role};
 use tokio::sync::{Semaphore, watch};
 
@@ -72,7 +72,7 @@ pub struct StoreTls(Arc<Inner>);
 struct Inner {
     policy: watch::Sender<Arc<Policy>>,
     /// The last handshake with each member: when its certificate expires, or what went wrong.
-    peers: Mutex<BTreeMap<String, Result<DateTime<Utc>, Problem>>>,
+    peers: Mutex<BTreeMap<String, Result<Expiry, Problem>>>,
     request_bytes: Arc<Semaphore>,
 }
 
@@ -137,7 +137,7 @@ impl StoreTls {
     }
 
     /// When this agent's certificate or its CA expires.
-    pub fn expiry(&self) -> Option<DateTime<Utc>> {
+    pub fn expiry(&self) -> Option<Expiry> {
         let policy = self.policy();
         policy.identity.as_ref()?.expiry(policy.role())
     }
@@ -148,7 +148,7 @@ impl StoreTls {
     }
 
     /// For each member that claims to be a server, when its certificate expires, or why it is not verified.
-    pub fn peers(&self) -> BTreeMap<String, Result<DateTime<Utc>, Problem>> {
+    pub fn peers(&self) -> BTreeMap<String, Result<Expiry, Problem>> {
         lock(&self.0.peers).clone()
     }
 

@@ -6,7 +6,6 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use chrono::{DateTime, Utc};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::WebPkiClientVerifier;
@@ -17,7 +16,7 @@ use tidings_agent_runtime::util::errors::FileError;
 use tidings_net::tls::{PemError, certificates, provider};
 
 use super::profile::Profile;
-use super::validity::Validity;
+use super::validity::{Expiry, Validity};
 
 /// Maximum length of a chain, and number of listed CAs that it is verified against.
 const CHAIN_MAX: usize = 8;
@@ -101,7 +100,7 @@ impl Authorities {
     ///
     /// # Errors
     /// Why the chain does not prove this role now.
-    pub fn verify(&self, chain: &[CertificateDer<'_>], role: Role) -> Result<DateTime<Utc>, Distrust> {
+    pub fn verify(&self, chain: &[CertificateDer<'_>], role: Role) -> Result<Expiry, Distrust> {
         let (chain, now) = (&chain[..chain.len().min(CHAIN_MAX)], UnixTime::now());
         let (leaf, others) = chain.split_first().ok_or(Distrust::Missing)?;
         let own = Profile::of(leaf).ok_or_else(|| Distrust::Other("it cannot be parsed".to_owned()))?;
@@ -127,7 +126,7 @@ impl Authorities {
             verify_server_name(&leaf.try_into()?, &self.server_name)
                 .map_err(|_| Distrust::Name(self.server_name.to_str().into_owned()))?;
         }
-        Ok(profiles.iter().map(|it| it.validity.not_after).fold(expiry, DateTime::min))
+        Ok(profiles.iter().map(|it| it.validity.expiry()).fold(expiry, Expiry::earliest))
     }
 }
 
@@ -147,7 +146,7 @@ impl Authority {
         others: &[CertificateDer<'_>],
         role: Role,
         now: UnixTime,
-    ) -> Result<DateTime<Utc>, Distrust> {
+    ) -> Result<Expiry, Distrust> {
         let others = &others[..others.len().min(self.profile.intermediates_max)];
         let algorithms = provider().signature_verification_algorithms.all;
         let is_allowed = match role {
@@ -172,7 +171,7 @@ impl Authority {
             .validity
             .check(now)
             .map_err(|period| Distrust::Clock(format!("has a CA that {period}")))?;
-        Ok(self.profile.validity.not_after)
+        Ok(self.profile.validity.expiry())
     }
 }
 

@@ -3,7 +3,6 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use chrono::{DateTime, Utc};
 use rustls::client::Resumption;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::verify_tls13_signature;
@@ -19,7 +18,7 @@ use tidings_net::tls::provider;
 use super::authorities::{Authorities, Distrust, Role};
 use super::error::CertificateError;
 use super::server::read_pair;
-use super::validity::Validity;
+use super::validity::{Expiry, Validity};
 
 /// The contents of the files at one time.
 #[derive(Debug)]
@@ -74,9 +73,12 @@ impl AgentIdentity {
     }
 
     /// When this agent's certificate or its CA expires.
-    pub fn expiry(&self, role: Role) -> Option<DateTime<Utc>> {
+    pub fn expiry(&self, role: Role) -> Option<Expiry> {
         let periods = Validity::of(&self.chain).into_iter().chain(self.authorities.validity());
-        self.authorities.verify(&self.chain, role).ok().or_else(|| periods.map(|it| it.not_after).min())
+        self.authorities
+            .verify(&self.chain, role)
+            .ok()
+            .or_else(|| periods.map(Validity::expiry).reduce(Expiry::earliest))
     }
 }
 

@@ -15,4 +15,4 @@ pub(crate) use self::clients::rejection_reason;
 pub use self::error::CertificateError;
 pub use self::server::Certificates;
 pub use self::server::Loaded;
-pub use self::validity::Validity;
+pub use self::validity::{Expiry, Validity};

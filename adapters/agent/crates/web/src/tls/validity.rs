@@ -1,6 +1,6 @@
 //! The validity period of certificates, which rustls does not expose.
 
-use chrono::{DateTime, NaiveDateTime, Utc};
+use chrono::{DateTime, NaiveDateTime, TimeDelta, Utc};
 use rustls::pki_types::{CertificateDer, UnixTime};
 use thiserror::Error;
 use yasna::models::TaggedDerValue;
@@ -23,7 +23,27 @@ pub struct Validity {
     pub not_after: DateTime<Utc>,
 }
 
+/// The end of a certificate's validity, or the earliest end in a chain.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Expiry {
+    pub at: DateTime<Utc>,
+    /// From then on, operators are warned.
+    pub renew_by: DateTime<Utc>,
+}
+
+impl Expiry {
+    pub(super) fn earliest(self, other: Expiry) -> Expiry {
+        Expiry { at: self.at.min(other.at), renew_by: self.renew_by.min(other.renew_by) }
+    }
+}
+
 impl Validity {
+    /// Tools usually renew a short-lived certificate when a third of its lifetime is left, so the warning comes after that.
+    pub(super) fn expiry(self) -> Expiry {
+        let notice = ((self.not_after - self.not_before) / 4).min(TimeDelta::days(14));
+        Expiry { at: self.not_after, renew_by: self.not_after - notice }
+    }
+
     /// `None` if no certificate can be parsed.
     pub fn of(chain: &[CertificateDer<'_>]) -> Option<Validity> {
         let period = |certificate: &CertificateDer<'_>| Validity::of_fields(&Fields::of(certificate)?);

@@ -1,14 +1,11 @@
 //! Finds certificates of the store that do not work, or will soon expire.
 
-use chrono::TimeDelta;
 use tidings_agent_member::control::Control;
 use tidings_agent_runtime::env;
 use tidings_agent_store::tls::{Distrust, Problem, TlsError};
 
 use super::finding::Finding;
 
-/// As in the alert.
-const EXPIRY_WARNING: TimeDelta = TimeDelta::days(14);
 /// Any member can claim to be a server.
 const FINDINGS_MAX: usize = 16;
 const RENEW: &str = "Renew the certificate, and run `tidings reload` on its host.";
@@ -19,9 +16,10 @@ pub(super) fn findings(control: &Control) -> Vec<Finding> {
         tls.policy().own_problem().map(|it| Err(Problem::Certificate(it))).or(tls.expiry().map(Ok));
     let results = own_result.map(|result| (own.clone(), result)).into_iter().chain(tls.peers());
     let findings = results.filter_map(|(member, result)| match result {
-        Ok(expiry) if expiry - env::now() > EXPIRY_WARNING => None,
+        Ok(expiry) if env::now() < expiry.renew_by => None,
         Ok(expiry) => {
-            let seen = format!("The store certificate of {member}, or its CA, is valid only until {expiry}.");
+            let seen =
+                format!("The store certificate of {member}, or its CA, is valid only until {}.", expiry.at);
             Some(Finding::new("store-tls-expiry", vec![member], seen, RENEW))
         }
         Err(problem) => {
