@@ -276,3 +276,28 @@ tests:
               description: >-
                 At its share, an agent rejects new registrations. Look for a client on that node that never deregisters
                 its instances, or raise timings.registry.records_bytes_max on every agent.
+
+  - name: lasting problems with tokens are reported, but a restart is not
+    interval: 1m
+    input_series:
+      - { series: 'tidings_dns_denied{instance="a"}', values: "0x9 5+5x10" }
+      - { series: 'tidings_dns_denied{instance="b"}', values: "0x7 5x12" }
+      - { series: 'tidings_access_cache_age_seconds{instance="a"}', values: "5x9 65+60x10" }
+      - { series: 'tidings_access_cache_age_seconds{instance="b"}', values: "5x7 90 150 5x10" }
+    alert_rule_test:
+      - { alertname: TidingsDnsDenied, eval_time: 9m, exp_alerts: [] }
+      - alertname: TidingsDnsDenied
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: { instance: a, severity: critical }
+            exp_annotations:
+              summary: a fails DNS queries because of its token
+              description: Run `tidings doctor`, and check dns_token and default_token on that agent.
+      - { alertname: TidingsTokensStale, eval_time: 9m, exp_alerts: [] }
+      - alertname: TidingsTokensStale
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: { instance: a, severity: warning }
+            exp_annotations:
+              summary: a may still accept revoked tokens
+              description: Run `tidings doctor` to see why that agent cannot reach the store.

@@ -151,6 +151,26 @@ groups:
           description: >-
             Run `tidings doctor` on an agent that reports tidings_store_tls_problems.
 
+      - alert: TidingsDnsDenied
+        expr: rate(tidings_dns_denied[2m]) > 0
+        for: 3m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} fails DNS queries because of its token"
+          description: >-
+            Run `tidings doctor`, and check dns_token and default_token on that agent.
+
+      - alert: TidingsTokensStale
+        expr: tidings_access_cache_age_seconds > 60
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} may still accept revoked tokens"
+          description: >-
+            Run `tidings doctor` to see why that agent cannot reach the store.
+
       - alert: TidingsBackupStale
         # A cluster on etcd is expected to have backups only once it has taken one.
         expr: >-

@@ -46,6 +46,7 @@ mod record;
 mod recursor;
 mod request;
 mod respond;
+mod self_test;
 mod server;
 pub mod srv;
 mod truncate;

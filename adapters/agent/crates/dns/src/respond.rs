@@ -101,18 +101,27 @@ impl Responder {
             Parsed::Request(request) => request,
         };
         let reverse = request.kind == kind::PTR;
-        let (response, counted) = self.answered(request, transport, client);
+        let (response, counted) = self.answered(request, transport, client, Self::record);
         let usual = if reverse { QueryKind::Address } else { QueryKind::Name };
         self.counts.count(counted.unwrap_or(usual));
         response
     }
 
+    /// `is_denied`: ACLs have made the query fail.
+    fn record(&self, caller: &Caller, name: &Name, is_denied: bool) {
+        super::authorize::record(caller, name);
+        if is_denied {
+            self.counts.count_denied();
+        }
+    }
+
     /// The answer to a question, and its metrics category if it was not answered from the catalog.
-    fn answered(
+    pub(super) fn answered(
         &self,
         request: Request,
         transport: Transport,
         client: IpAddr,
+        record: impl FnOnce(&Self, &Caller, &Name, bool),
     ) -> (Response, Option<QueryKind>) {
         if request.edns.as_ref().is_some_and(|edns| edns.version > 0) {
             let refusal = self.ready(&request, transport, Reply::failed(Rcode::BadVers));
@@ -126,9 +135,10 @@ impl Responder {
         let others = !self.recursors.is_empty();
         let later = |request, known| Response::Later(PendingQuestion { request, transport, client, known });
         let Some((outcome, missing)) = found else { return (later(request, Resolution::Large), None) };
-        super::authorize::record(caller, &request.name);
         let is_unchecked =
             caller.is_rejected() && caller.unavailable().is_some() || caller.bypasses_servers();
+        let is_denied = matches!(&outcome, Outcome::Reply(it) if is_unchecked || it.rcode == Rcode::Refused);
+        record(self, caller, &request.name, is_denied);
         match outcome {
             // Resolvers would cache the claim that a name does not exist.
             Outcome::Reply(_) if is_unchecked => {
@@ -319,7 +329,7 @@ impl Responder {
             }
             let is_large = pending.is_large();
             match bulk::run_if(is_large, || {
-                self.answered(pending.request, pending.transport, pending.client).0
+                self.answered(pending.request, pending.transport, pending.client, Self::record).0
             })
             .await
             {

@@ -11,6 +11,7 @@ use thiserror::Error;
 use tidings_agent_access::Gate;
 use tidings_agent_catalog::LiveCatalog;
 use tidings_agent_config::{DnsConfig, RegistryConfig};
+use tidings_agent_member::dns_status::LookupProbe;
 use tidings_agent_member::dns_status::counts::Counts;
 use tidings_agent_member::lookup::Lookups;
 use tidings_agent_runtime::log::{Level, Log};
@@ -260,6 +261,12 @@ impl Server {
     #[doc(hidden)]
     pub fn counts(&self) -> Arc<Counts> {
         Arc::clone(&self.serving.responder().counts)
+    }
+
+    #[doc(hidden)]
+    pub fn probe(&self) -> LookupProbe {
+        let (serving, domain) = (Arc::downgrade(&self.serving), self.domain.clone());
+        Box::new(move || serving.upgrade()?.responder().probe(&domain))
     }
 
     /// The first bound address of UDP and TCP at startup.

@@ -83,14 +83,9 @@ pub(crate) async fn run(operator: Operator, _request: Request) -> Result<DoctorR
 /// The findings about the configuration of this agent and its peers, which need no probes.
 pub(crate) fn of_configuration(operator: &Operator) -> impl Iterator<Item = Finding> {
     let control = &operator.control;
-    let mismatches = [
-        access::finding(control),
-        access::missing_acls(control),
-        access::stale_tokens(control),
-        settings::datacenter(control),
-        settings::etcd(control),
-    ];
-    mismatches.into_iter().flatten().chain(operator.local.findings(&control.node().config().name))
+    let mismatches = [access::finding(control), settings::datacenter(control), settings::etcd(control)];
+    let local = operator.local.findings(&control.node().config().name);
+    mismatches.into_iter().flatten().chain(access::own_findings(control, &operator.local)).chain(local)
 }
 
 impl From<Diagnosis> for DoctorReport {

@@ -197,6 +197,7 @@ impl Agent {
         }
         if let Some(dns) = &parts.dns {
             local.recursors.get_or_init(|| Arc::clone(&dns.counts().recursors));
+            local.dns.get_or_init(|| dns.probe());
         }
         if let Some(certificates) = parts.http.as_ref().and_then(consul::Server::certificates) {
             local.certificates.get_or_init(|| certificates);

@@ -4,6 +4,9 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
+use tidings_agent_runtime::util::mutex::lock;
+use tokio::time::Instant;
+
 use super::recursor_health::RecursorHealth;
 
 /// Counts DNS queries by kind.
@@ -14,6 +17,8 @@ pub struct Counts {
     pub addrs: Mutex<Vec<SocketAddr>>,
     /// Indexed by `QueryKind`.
     by_kind: [AtomicU64; 4],
+    /// The number of queries that failed because of ACLs, and the time of the last one.
+    denied: Mutex<(u64, Option<Instant>)>,
     #[doc(hidden)]
     pub recursors: Arc<RecursorHealth>,
 }
@@ -34,6 +39,22 @@ impl Counts {
     #[doc(hidden)]
     pub fn count(&self, kind: QueryKind) {
         self.by_kind[kind as usize].fetch_add(1, Ordering::Relaxed);
+    }
+
+    #[doc(hidden)]
+    pub fn count_denied(&self) {
+        let mut denied = lock(&self.denied);
+        *denied = (denied.0 + 1, Some(Instant::now()));
+    }
+
+    #[doc(hidden)]
+    pub fn last_denied(&self) -> Option<Instant> {
+        lock(&self.denied).1
+    }
+
+    #[doc(hidden)]
+    pub fn denied(&self) -> u64 {
+        lock(&self.denied).0
     }
 
     /// The counts by name; the first two are Consul's.

@@ -168,6 +168,7 @@ const SECTIONS: &[(&str, &[Row])] = &[
         ("dns.refused", Counter, "queries",
             "DNS queries refused. The agent refuses malformed queries. If no recursor is configured, it also refuses \
              queries for other domains"),
+        ("dns.denied", Counter, "queries", "DNS queries that failed because their token can read nothing, or could not be checked"),
     ]),
     ("Events, queries and handlers", &[
         ("serf.events", Counter, "events", "User events received, excluding duplicates"),

@@ -63,7 +63,10 @@ async fn collect(api: &ConsulApi, caller: &Caller) -> Vec<Family> {
     gauges.extend(gate.has_api().then(|| ("access.cache.age.seconds", gate.cache().age().as_secs())));
     let [wan_gauges, wan_counters] = api.federation.metrics();
     gauges.extend(wan_gauges);
-    let counters = counters::counters(&core).chain(api.dns_counts.named()).chain(wan_counters);
+    let counters = counters::counters(&core)
+        .chain(api.dns_counts.named())
+        .chain([("dns.denied", api.dns_counts.denied())])
+        .chain(wan_counters);
     let counters = counters.chain(api.control.gate().counters());
     let counters = counters.chain(handlers.into_iter().flat_map(|handlers| handlers.totals()));
     let counters = counters.map(|(name, n)| (name, n, n)).chain(counters::sums(&core));

@@ -2,16 +2,58 @@
 
 use std::time::Duration;
 
-use tidings_agent_access::{Mode, RuleGroup, ServerAcls, hosts_by_rules};
+use tidings_agent_access::{Credentials, Mode, RuleGroup, Scope, ServerAcls, hosts_by_rules};
 use tidings_agent_member::control::Control;
+use tidings_agent_member::dns_status::LookupFailure;
 use tidings_agent_store::tracker::{Location, StoreState};
 
 use super::finding::{Finding, abridged};
+use super::local::LocalState;
+
+pub(super) const DNS: &str = "dns";
 
 /// Longer than an election, and than the interval at which an idle agent asks the store.
 const CACHE_AGE_MAX: Duration = Duration::from_secs(30);
 
-pub(super) fn stale_tokens(control: &Control) -> Option<Finding> {
+/// The findings about this agent's own ACLs.
+pub(super) fn own_findings(control: &Control, local: &LocalState) -> impl Iterator<Item = Finding> + use<> {
+    [dns(control, local), default_token(control), missing_acls(control), stale_tokens(control)]
+        .into_iter()
+        .flatten()
+}
+
+fn dns(control: &Control, local: &LocalState) -> Option<Finding> {
+    let (seen, advice) = match local.dns.get()?()? {
+        LookupFailure::Refused { has_clients: false } if !is_rejected(control, Credentials::DNS) => {
+            return None;
+        }
+        LookupFailure::Refused { .. } => (
+            "DNS refuses all lookups, because its token is invalid or cannot read any node or service.",
+            "Set `dns_token` or `default_token` to a token with node:read and service:read, and reload the agent.",
+        ),
+        LookupFailure::Failed => (
+            "DNS lookups fail with SERVFAIL, because the agent cannot check their token.",
+            "Check that the agent has ACLs, and that it can reach the store.",
+        ),
+    };
+    Some(Finding::new(DNS, vec![control.node().config().name.clone()], seen, advice))
+}
+
+/// Whether the agent gives these clients a token that is known to be invalid.
+fn is_rejected(control: &Control, credentials: Credentials) -> bool {
+    let caller = control.gate().identify_for(control.gate().or_default_token(credentials), Scope::Discovery);
+    caller.is_rejected() && caller.unavailable().is_none()
+}
+
+fn default_token(control: &Control) -> Option<Finding> {
+    is_rejected(control, Credentials::default()).then(|| {
+        let seen = "The default token is unknown, revoked or expired, so all requests without a token fail.";
+        let advice = "Replace `default_token` and reload the agent, or run `tidings acl set-agent-token default` on it.";
+        Finding::new("default-token", vec![control.node().config().name.clone()], seen, advice)
+    })
+}
+
+fn stale_tokens(control: &Control) -> Option<Finding> {
     let (gate, age) = (control.gate(), control.gate().cache().age());
     (gate.has_api() && gate.cache().has_outage() && age >= CACHE_AGE_MAX).then(|| {
         let effect = if gate.options().denies_when_down { "none of them work" } else { "revoked ones may still work" };
@@ -21,7 +63,7 @@ pub(super) fn stale_tokens(control: &Control) -> Option<Finding> {
     })
 }
 
-pub(super) fn missing_acls(control: &Control) -> Option<Finding> {
+fn missing_acls(control: &Control) -> Option<Finding> {
     let (Mode::Off, ServerAcls::Enforced { keeps_discovery }) =
         (control.gate().mode(), control.gate().server_acls())
     else {

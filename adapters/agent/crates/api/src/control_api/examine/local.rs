@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 
+use tidings_agent_member::dns_status::LookupProbe;
 use tidings_agent_member::dns_status::recursor_health::RecursorHealth;
 use tidings_agent_member::handlers::Handlers;
 use tidings_agent_member::handlers::watch::WatchStatuses;
@@ -40,6 +41,7 @@ pub struct LocalState {
     pub reload_error: Mutex<Option<String>>,
     pub certificates: OnceLock<Arc<Certificates>>,
     pub recursors: OnceLock<Arc<RecursorHealth>>,
+    pub dns: OnceLock<LookupProbe>,
     pub handlers: OnceLock<Weak<Handlers>>,
     pub watches: OnceLock<WatchStatuses>,
     pub log_file: OnceLock<LogFileProblem>,
