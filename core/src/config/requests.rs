@@ -14,6 +14,9 @@ pub struct Requests {
     pub open_max: u16,
     /// Maximum number of open requests to or from a single member, default 256.
     pub per_member_max: u16,
+    /// Lets a node without a registry send requests. Other members send it none.
+    #[doc(hidden)]
+    pub send_only: bool,
     /// Reuse streams for all kinds of requests, without asking the peer. All members must agree on this, so only the WAN
     /// pool has it.
     pub(crate) reuses_streams: bool,
@@ -21,6 +24,12 @@ pub struct Requests {
 
 impl Default for Requests {
     fn default() -> Self {
-        Requests { enabled: false, open_max: 1024, per_member_max: 256, reuses_streams: false }
+        Requests {
+            enabled: false,
+            open_max: 1024,
+            per_member_max: 256,
+            send_only: false,
+            reuses_streams: false,
+        }
     }
 }

@@ -101,7 +101,8 @@ impl Node {
             cx.config.registry.enabled.then(|| {
                 Box::new(Registry::new(&mut cx, swim.me.clone(), hash_seed, &snapshot.registrations))
             });
-        let requests = cx.config.requests.enabled.then(|| Box::new(Requests::new(&cx)));
+        let requests =
+            (config.requests.enabled || config.requests.send_only).then(|| Box::new(Requests::new(&cx)));
         let deferred = Deferred::default();
         let mut node = Node { cx, config, swim, serf, registry, requests, deferred, state_cache: None };
         node.deliver_notices();

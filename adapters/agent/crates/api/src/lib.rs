@@ -7,6 +7,6 @@
 pub mod blued;
 pub mod consul;
 pub mod control_api;
-mod member_requests;
+pub mod member_requests;
 pub mod rpc;
 mod ui;

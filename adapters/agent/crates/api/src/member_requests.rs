@@ -21,7 +21,8 @@ use tidings_tokio::{MemberReply, MemberRequest};
 use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
 use tokio::task::JoinSet;
 
-use crate::control_api::{datacenters, examine};
+use crate::control_api::examine::self_check;
+use crate::control_api::{Operator, datacenters, examine};
 
 /// Serves each request in a task of its own, until aborted.
 pub(crate) async fn serve_all<F>(
@@ -42,7 +43,23 @@ pub(crate) async fn serve_all<F>(
     }
 }
 
+/// Serves an agent that neither hosts the store nor is a gateway, until aborted.
+pub async fn serve_self_checks(requests: mpsc::Receiver<MemberRequest>, operator: Operator) {
+    let serve = |MemberRequest { body, reply, .. }| {
+        let operator = operator.clone();
+        async move {
+            if body == self_check::REQUEST {
+                self_check::answer(&operator, reply).await;
+            } else {
+                reply.refuse("it neither hosts the store nor is a gateway");
+            }
+        }
+    };
+    serve_all(requests, serve).await;
+}
+
 pub(crate) struct Peers {
+    operator: Option<Operator>,
     control: Control,
     federation: Federation,
     store: Arc<StoreServer>,
@@ -52,13 +69,21 @@ pub(crate) struct Peers {
 }
 
 impl Peers {
-    pub(crate) fn new(control: Control, federation: Federation, store: Arc<StoreServer>) -> Peers {
+    pub(crate) fn new(
+        control: Control,
+        federation: Federation,
+        store: Arc<StoreServer>,
+        operator: Option<Operator>,
+    ) -> Peers {
         let max = listen::member_connections_max(federation::SERVED_MAX);
         let conditions = ConditionLog::new(control.log().clone(), "store");
-        Peers { control, federation, store, wan: (max, Semaphore::new(max)), conditions }
+        Peers { operator, control, federation, store, wan: (max, Semaphore::new(max)), conditions }
     }
 
     pub(crate) async fn answer(self: Arc<Self>, MemberRequest { from, body, reply, .. }: MemberRequest) {
+        if let Some(operator) = self.operator.as_ref().filter(|_| body == self_check::REQUEST) {
+            return self_check::answer(operator, reply).await;
+        }
         if let Ok(Some(fetch)) = Fetch::decode(&body) {
             return self.fetch_remotely(fetch, reply).await;
         }

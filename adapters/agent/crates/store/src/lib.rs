@@ -49,6 +49,7 @@ pub mod local;
 mod metrics;
 mod nodes;
 mod or_empty;
+mod probe;
 mod quota;
 mod reads;
 pub mod replicated;

@@ -175,7 +175,7 @@ impl StoreService {
             && (self.backend.is_none() || self.replica().is_some());
         tokio::select! {
             biased;
-            result = self.retry(request, here) => result,
+            result = self.retry(request, Progress::new, here) => result,
             response = async { boxed(self.forwarder.stale_response(request)).await }, if has_fallback => {
                 Ok(Served::Forwarded(response))
             }
@@ -183,12 +183,13 @@ impl StoreService {
     }
 
     /// The store's only retry loop. It repeats a request until its deadline, unless that could apply a write twice.
-    async fn retry<'a, T, F: Future<Output = Result<T, ApiError>>>(
+    pub(super) async fn retry<'a, T, F: Future<Output = Result<T, ApiError>>>(
         &'a self,
         request: &StoreRequest<'_>,
+        start: impl FnOnce() -> Progress,
         here: impl Fn(&'a Arc<StoreBackend>) -> F,
     ) -> Result<Served<T>, ApiError> {
-        let mut progress = Progress::new();
+        let mut progress = start();
         loop {
             let (failure, tried) = match self.route()? {
                 // The deadline counts from the moment at which this agent knows its cluster.

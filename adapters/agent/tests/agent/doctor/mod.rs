@@ -4,6 +4,7 @@ mod access;
 mod catalog;
 mod dev;
 mod join;
+mod members;
 mod renames;
 pub(crate) mod settings;
 mod store;

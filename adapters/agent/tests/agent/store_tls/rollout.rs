@@ -150,6 +150,8 @@ async fn an_agent_that_cannot_use_the_store_is_told_why() {
         assert!(cause.is_none_or(|it| metrics.contains(&format!("tidings_store_tls_problems{{cause=\"{it}\"}} 1"))));
     };
     tokio::join!(check(0), check(1), check(2), check(3), check(4));
+    let (_, printed) = cluster.run("doctor");
+    assert!(printed.contains("case-0, case-1, case-2, case-3 and case-4 (store-requests)"), "{printed}");
     assert_eq!(call(&cluster.client, "GET", "/v1/kv/key", "").await.status, 404);
 }
 

@@ -1,6 +1,7 @@
 //! ACLs in the store.
 
 mod caching;
+mod doctor;
 mod lifecycle;
 mod logins;
 mod mixed_settings;

@@ -107,7 +107,8 @@ pub struct MemberRequests {
 impl MemberRequests {
     fn serve(self, api: &Arc<ConsulApi>) -> impl Iterator<Item = JoinHandle<()>> + use<> {
         let store = Arc::new(StoreServer::new(Arc::clone(&api.store), api.clone(), self.bounds.open_max));
-        let peers = Arc::new(Peers::new(api.control.clone(), api.federation.clone(), store));
+        let peers =
+            Arc::new(Peers::new(api.control.clone(), api.federation.clone(), store, api.operator.clone()));
         let lan = self.lan.map(|requests| {
             let peers = Arc::clone(&peers);
             task::spawn(serve_all(requests, move |it| Arc::clone(&peers).answer(it)))
@@ -242,6 +243,9 @@ impl Server {
         let is_shared = registry.store.as_ref().is_some_and(StoreConfig::is_on_disk)
             || control.store().shares_dev_store();
         let store = Arc::new(StoreService::new(context, store.0, is_shared, &members.bounds));
+        if let Some(operator) = &operator {
+            operator.local.store.get_or_init(|| Arc::downgrade(&store));
+        }
         let acls = Arc::new(Acls::new(
             Arc::clone(&store),
             &registry.access,

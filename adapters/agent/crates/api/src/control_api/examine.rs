@@ -7,7 +7,10 @@ pub mod divergence;
 pub mod finding;
 pub(crate) mod join;
 pub mod local;
+mod members;
 mod other_stores;
+mod recent;
+pub(crate) mod self_check;
 pub(crate) mod settings;
 pub mod store;
 mod store_tls;
@@ -48,12 +51,18 @@ pub struct DoctorReport {
 pub(crate) async fn run(operator: Operator, _request: Request) -> Result<DoctorReport, OperationError> {
     let control = &operator.control;
     let lan = control.node().command(Command::Examine);
-    let (lan, store, border) = tokio::join!(lan, store::findings(control), datacenters::findings(&operator));
+    let (lan, store, border, members) = tokio::join!(
+        lan,
+        store::findings(control),
+        datacenters::findings(&operator),
+        members::check_all(&operator)
+    );
     match lan {
         Ok(Reply::Examined(evidence)) => {
             let mut answer = DoctorReport::from(diagnose(&evidence));
             answer.findings.iter_mut().for_each(|it| other_stores::advise_on_former_name(control, it));
             answer.findings.splice(..0, store.into_iter().chain(join::finding(control)));
+            answer.doubt_outage_if_cut_off();
             answer.findings.extend(catalog::findings(control, &evidence.witnesses).await);
             answer.findings.extend(of_configuration(&operator).chain(border));
             let own_name = &control.node().config().name;
@@ -64,11 +73,7 @@ pub(crate) async fn run(operator: Operator, _request: Request) -> Result<DoctorR
                     answer.unchecked.push(format!("whether Consul has retired a gossip key: {error}"))
                 }
             }
-            if answer.members > 1 {
-                let text =
-                    format!("certificates, handlers, recursors and reloads on members other than {own_name}");
-                answer.unchecked.push(text);
-            }
+            answer.add_member_checks(&members, &operator.caller, own_name);
             answer.findings.sort_by_key(|finding| finding.past);
             answer.suggestions.extend(store::suggestions(control));
             Ok(answer)
@@ -86,6 +91,20 @@ pub(crate) fn of_configuration(operator: &Operator) -> impl Iterator<Item = Find
     let mismatches = [access::finding(control), settings::datacenter(control), settings::etcd(control)];
     let local = operator.local.findings(&control.node().config().name);
     mismatches.into_iter().flatten().chain(access::own_findings(control, &operator.local)).chain(local)
+}
+
+impl DoctorReport {
+    /// To an agent with the wrong gossip key, a healthy store looks lost. The usual advice would remove its servers.
+    fn doubt_outage_if_cut_off(&mut self) {
+        let is_cause = |it: &Finding| !it.past && ["join", "keys", "refused"].contains(&&*it.trouble);
+        if self.witnesses > 1 || !self.findings.iter().any(is_cause) {
+            return;
+        }
+        for finding in self.findings.iter_mut().filter(|it| store::seems_lost(it)) {
+            finding.seen = "This agent reaches no other member, so it cannot use the store. The store itself may be healthy.".to_owned();
+            finding.advice = "Solve the other problems first. Run `tidings doctor` on another host before you remove a server.".to_owned();
+        }
+    }
 }
 
 impl From<Diagnosis> for DoctorReport {

@@ -13,6 +13,7 @@ use tidings_agent_acl::server_acls::ServerAclWatch;
 use tidings_agent_api::blued;
 use tidings_agent_api::consul::{self, MemberRequests};
 use tidings_agent_api::control_api::Operator;
+use tidings_agent_api::member_requests::serve_self_checks;
 use tidings_agent_catalog::LiveCatalog;
 use tidings_agent_config::{
     AgentConfig, ConfigError, Defined, DnsConfig, HttpConfig, RegistryConfig, ReloadableConfig, StoreConfig,
@@ -40,7 +41,7 @@ use tidings_agent_store::tracker::DevStore;
 use tidings_agent_store::{StoreBackend, StoreHandle, announce, backup, session_invalidation, tracker};
 use tidings_core::Config;
 use tidings_core::registry::ETCD_PROPERTY;
-use tidings_tokio::Options;
+use tidings_tokio::{MemberRequest, Options};
 use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, JoinSet};
 
@@ -66,6 +67,8 @@ pub(super) struct BoundParts {
     /// Taken by the agent's `Federation`.
     pub(super) gateway: Option<Gateway>,
     members: MemberRequests,
+    /// The requests of other members, unless `members` has them.
+    self_checks: Option<mpsc::Receiver<MemberRequest>>,
     /// `None`: the registry is off, and with it all other parts.
     checks: Option<ProbeQueue>,
     /// The agent is about to join a cluster.
@@ -105,9 +108,10 @@ impl BoundParts {
         let (gateway, wan) = gateway.transpose().map_err(StartError::Gateway)?.unzip();
         let is_store_host = registry.store.as_ref().is_some_and(StoreConfig::is_on_disk) && data.is_some()
             || matches!(store.dev, Some(DevStore::Shared { .. }));
-        let lan = (is_store_host || gateway.is_some()).then(|| mpsc::channel(FORWARDED_MAX));
-        let (sender, lan) = lan.unzip();
-        options.requests = sender;
+        let (sender, mut self_checks) = registry.is_on().then(|| mpsc::channel(FORWARDED_MAX)).unzip();
+        let lan = self_checks.take_if(|_| is_store_host || gateway.is_some());
+        // `doctor` sends requests even from an agent without a catalog.
+        (options.requests, core.requests.send_only) = (sender, !registry.is_on());
         let requests = MemberRequests { lan, wan, bounds: core.requests.clone(), thread: thread.clone() };
         federation::reserve_requests(&mut core.requests, gateway.is_some());
         core.requests.open_max = core.requests.open_max.saturating_add(DOWNLOADS_MAX);
@@ -135,6 +139,7 @@ impl BoundParts {
                 server_acls,
                 gateway,
                 members: requests,
+                self_checks,
                 checks,
                 joins,
                 writer,
@@ -255,6 +260,9 @@ impl BoundParts {
         } else {
             // Otherwise the HTTP server updates the catalog.
             parts.tasks.spawn(task::boxed(catalog.follow_on_demand(self.members.thread.clone())));
+        }
+        if let Some(requests) = self.self_checks {
+            parts.tasks.spawn(task::boxed(serve_self_checks(requests, operator.clone())));
         }
         Ok(parts)
     }

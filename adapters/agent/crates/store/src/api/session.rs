@@ -29,6 +29,8 @@ use crate::nodes::health;
 use crate::tenancy;
 use crate::transaction::NO_UUID;
 
+/// The session that `doctor` reads to test the store. It never exists.
+pub(crate) const PROBED: &str = "00000000-0000-0000-0000-646f63746f72";
 const TTL_MIN: Duration = Duration::from_secs(10);
 const TTL_MAX: Duration = Duration::from_secs(24 * 3600);
 const LEASE_MIN: Duration = Duration::from_secs(1);
@@ -65,6 +67,11 @@ pub(super) async fn session(call: &Call<'_>, request: &Request) -> Result<Respon
                     .into())
             }
         },
+        // Otherwise, audit mode would log every run of `doctor` as a client that lacks a permission.
+        "info" if argument == PROBED => {
+            let found = call.read(&request.params, ReadTarget::Session(id(argument)?)).await?;
+            Ok(with_index(found.index, &Vec::<consul::Session>::new()))
+        }
         "info" => list(call, request, ReadTarget::Session(id(argument)?), |_| true).await,
         "node" if argument.is_empty() => Err(Response::bad("Missing node name").into()),
         "node" => {

@@ -161,7 +161,11 @@ pub(crate) struct Progress {
 
 impl Progress {
     pub(crate) fn new() -> Progress {
-        Progress { deadline: Instant::now() + ACCEPT_TIMEOUT, upload: None, late_refusal: None }
+        Progress::within(ACCEPT_TIMEOUT)
+    }
+
+    pub(crate) fn within(time: Duration) -> Progress {
+        Progress { deadline: Instant::now() + time, upload: None, late_refusal: None }
     }
 
     /// The time by which the store must have accepted the request. Executing it may take longer.

@@ -1,7 +1,7 @@
 //! `/v1/agent/problems`: the findings of `doctor` that need no probes between members, so that the web UI and monitoring
 //! systems can poll for them (`adapters/agent/docs/doctor.md#polling-for-problems`).
 
-use tidings_agent_access::{Caller, Level, Resource};
+use tidings_agent_access::{Level, Resource};
 use tidings_agent_web::request::Request;
 use tidings_agent_web::response::{self, Response};
 
@@ -22,16 +22,7 @@ pub(crate) async fn problems(api: &ConsulApi, request: &Request) -> Response {
         findings.chain(api.operator.iter().flat_map(of_configuration)).collect()
     } else {
         // The other findings are left out, because they show weak spots, such as agents that still accept a revoked token.
-        findings.filter_map(|finding| without_details(finding, caller)).collect()
+        findings.filter_map(|finding| finding.without_details(caller)).collect()
     };
     Response::written(response::written(&findings))
-}
-
-/// Keeps only the kind of a finding, and the members that the client may read. Its texts name other hosts and addresses.
-fn without_details(finding: Finding, caller: &Caller) -> Option<Finding> {
-    let Finding { trouble, mut members, .. } = finding;
-    members.retain(|name| caller.sees(Resource::Node, name));
-    let seen = "Viewing the details of this problem requires the agent:read permission.".to_owned();
-    let advice = "Use a token with that permission.".to_owned();
-    (!members.is_empty()).then(|| Finding { trouble, members, seen, advice, ..Finding::default() })
 }

@@ -1,6 +1,7 @@
 //! A problem that `doctor` reports.
 
 use serde::{Deserialize, Serialize};
+use tidings_agent_access::{Caller, Resource};
 use tidings_core::diagnosis;
 
 /// Maximum number of hosts, addresses or errors in one list within a sentence.
@@ -30,6 +31,15 @@ impl Finding {
     ) -> Finding {
         let (seen, advice) = (seen.into(), advice.into());
         Finding { trouble: trouble.to_owned(), members, seen, by: Vec::new(), advice, past: false }
+    }
+
+    /// Keeps only the kind of a finding, and the members that the client may read. Its texts name other hosts and addresses.
+    pub(crate) fn without_details(self, caller: &Caller) -> Option<Finding> {
+        let Finding { trouble, mut members, .. } = self;
+        members.retain(|name| caller.sees(Resource::Node, name));
+        let seen = "Viewing the details of this problem requires the agent:read permission.".to_owned();
+        let advice = "Use a token with that permission.".to_owned();
+        (!members.is_empty()).then(|| Finding { trouble, members, seen, advice, ..Finding::default() })
     }
 }
 

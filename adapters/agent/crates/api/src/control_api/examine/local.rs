@@ -8,9 +8,13 @@ use tidings_agent_member::handlers::Handlers;
 use tidings_agent_member::handlers::watch::WatchStatuses;
 use tidings_agent_runtime::log::LogFileProblem;
 use tidings_agent_runtime::util::mutex::lock;
+use tidings_agent_store::service::StoreService;
 use tidings_agent_web::tls::Certificates;
 
 use super::finding::{Finding, abridged};
+use super::members;
+use super::recent::Recent;
+use super::self_check::SelfCheck;
 
 /// What the last successful reload did not apply.
 #[derive(Default)]
@@ -45,6 +49,9 @@ pub struct LocalState {
     pub handlers: OnceLock<Weak<Handlers>>,
     pub watches: OnceLock<WatchStatuses>,
     pub log_file: OnceLock<LogFileProblem>,
+    pub(crate) store: OnceLock<Weak<StoreService>>,
+    pub(super) self_check: Recent<SelfCheck>,
+    pub(super) member_checks: Recent<members::Results>,
 }
 
 impl LocalState {

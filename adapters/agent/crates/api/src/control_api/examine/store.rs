@@ -1,6 +1,5 @@
 //! Findings about the store. Gossip can be healthy while every request for keys, sessions and locks fails.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use http::Method;
@@ -16,10 +15,10 @@ use tidings_agent_web::request::Request;
 use tidings_agent_web::response::Body;
 use tidings_core::RequestError;
 use tidings_replica::Role;
-use tokio::sync::Mutex;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 use super::finding::Finding;
+use super::recent::Recent;
 use super::{divergence, other_stores, settings, store_tls};
 
 /// The path at which the store host gives its [`own_finding`] to other members. HTTP does not serve it.
@@ -33,28 +32,30 @@ const REUSE_TIME: Duration = Duration::from_secs(2);
 const SLOW_SYNC_MS: u64 = 200;
 
 const ALL_FAIL: &str = "All KV, session and lock requests are failing.";
-const UNREACHABLE: &str = "store-unreachable";
+pub(super) const UNREACHABLE: &str = "store-unreachable";
 pub const OUT_OF_SPACE: &str = "store-space";
+const MISSING: &str = "store-missing";
+const LEADERLESS: &str = "store-leaderless";
+const DUPLICATE: &str = "store-duplicate";
+const REPLACED: &str = "store-replaced";
 const WRITE_FAILED: &str = "store-error";
 
-/// The last result of [`findings`], so that clients that poll cannot multiply the probes of the store. Clones share it.
-#[derive(Clone, Default)]
-pub struct RecentFinding(Arc<Mutex<Option<Checked>>>);
-
-struct Checked {
-    at: Instant,
-    findings: Vec<Finding>,
-}
+/// The last result of [`findings`], for clients that poll.
+pub type RecentFinding = Recent<Vec<Finding>>;
 
 impl RecentFinding {
     pub async fn get(&self, control: &Control) -> Vec<Finding> {
-        let mut last = self.0.lock().await;
-        if last.as_ref().is_none_or(|last| last.at.elapsed() >= REUSE_TIME) {
-            let findings = findings(control).await;
-            *last = Some(Checked { at: Instant::now(), findings });
-        }
-        last.iter().flat_map(|last| last.findings.clone()).collect()
+        self.get_or(REUSE_TIME, findings(control)).await
     }
+}
+
+/// Whether a finding says that no member can use the store.
+pub(super) fn is_outage(finding: &Finding) -> bool {
+    seems_lost(finding) || [DUPLICATE, REPLACED].contains(&&*finding.trouble)
+}
+
+pub(super) fn seems_lost(finding: &Finding) -> bool {
+    [MISSING, LEADERLESS].contains(&&*finding.trouble)
 }
 
 /// Probes the store that this agent uses. Finds nothing if it works, or if the cluster has never had one.
@@ -109,7 +110,7 @@ fn of_replicas(report: &ReplicaReport, is_created: bool) -> Option<Finding> {
         let advice =
             advice("Check that the replicas are running, and can reach each other's gossip port over TCP.");
         return Some(Finding::new(
-            "store-leaderless",
+            LEADERLESS,
             members,
             format!("The replicated store {what}. {ALL_FAIL}"),
             advice,
@@ -190,18 +191,16 @@ pub(crate) fn own_finding(control: &Control) -> Option<Finding> {
     }
     let details = as_sentence(&state.problem()?);
     let (trouble, members, seen) = match state {
-        StoreState::Away(away) => {
-            ("store-missing", vec![away.host], format!("The store is missing. {ALL_FAIL}"))
-        }
+        StoreState::Away(away) => (MISSING, vec![away.host], format!("The store is missing. {ALL_FAIL}")),
         StoreState::Several(stores) => {
             let hosts = stores.hosts().cloned().collect();
-            ("store-duplicate", hosts, format!("The cluster has more than one store. {ALL_FAIL}"))
+            (DUPLICATE, hosts, format!("The cluster has more than one store. {ALL_FAIL}"))
         }
         StoreState::Replaced(replaced) => {
             let seen = format!(
                 "The store on this host is not the store that the cluster has been using. {ALL_FAIL}"
             );
-            ("store-replaced", vec![replaced.host], seen)
+            (REPLACED, vec![replaced.host], seen)
         }
         StoreState::Here { .. } => (
             WRITE_FAILED,

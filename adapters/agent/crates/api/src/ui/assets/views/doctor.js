@@ -53,7 +53,7 @@ export function findingItem({ key, state, finding: { trouble, members: names, se
   );
 }
 
-function report({ findings, more, members: all, witnesses, silent, mute, untried }) {
+function report({ findings, more, members: all, witnesses, silent, mute, untried, unchecked }) {
   const gap = (names, why) => names.length > 0 && [" Incomplete results for ", members(names), `: ${why}.`];
   return [
     findings.length
@@ -66,6 +66,7 @@ function report({ findings, more, members: all, witnesses, silent, mute, untried
       gap(silent, "timed out"),
       gap(mute, "diagnostics are not supported (for example, by Serf agents)"),
       gap(untried, "not probed during this doctor run"),
+      unchecked.map((what) => ` Not checked: ${what}.`),
     ),
   ];
 }

@@ -1,0 +1,75 @@
+//! The checks that an agent runs on itself when `doctor` is called on any member.
+
+use std::sync::Weak;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tidings_agent_runtime::task;
+use tidings_agent_store::tracker::StoreState;
+use tidings_agent_web::response::written;
+use tidings_tokio::MemberReply;
+use tokio::time::timeout;
+
+use super::finding::Finding;
+use super::{access, store_tls};
+use crate::control_api::operator::Operator;
+
+/// The whole request. Version 0.5.0 cannot decode it, and refuses it without a warning in its log.
+pub(crate) const REQUEST: &[u8] = b"self-check/1";
+pub(super) const STORE_REQUESTS: &str = "store-requests";
+/// Time for an agent that has just started to sync its catalog.
+const START_TIME: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct SelfCheck {
+    pub(super) findings: Vec<Finding>,
+    /// The agent could not try a lookup or a read yet.
+    pub(super) is_starting: bool,
+}
+
+pub(crate) async fn answer(operator: &Operator, reply: MemberReply) {
+    reply
+        .answer(written(&operator.local.self_check.get_or(Duration::ZERO, task::boxed(run(operator))).await));
+}
+
+async fn run(operator: &Operator) -> SelfCheck {
+    let Operator { control, local, .. } = operator;
+    let (name, mut check) = (&control.node().config().name, read_store(operator).await);
+    if !check.is_starting {
+        check.findings.extend(access::own_findings(control, local));
+    }
+    check.findings.extend(store_tls::findings(control).into_iter().filter(|it| it.members.contains(name)));
+    // Any member can ask, and these texts can quote configuration files, commands and KV keys.
+    let seen = "This agent reports a local problem. Run `tidings doctor` on its host for the details.";
+    check.findings.extend(local.findings(name).map(|it| Finding { seen: seen.to_owned(), ..it }));
+    check
+}
+
+pub(super) async fn read_store(Operator { control, local, .. }: &Operator) -> SelfCheck {
+    let (config, store) = (control.node().config(), local.store.get().and_then(Weak::upgrade));
+    let started = async {
+        control.store().synced().await;
+        if let Some(store) = &store {
+            store.context().catalog.ready().await;
+        }
+    };
+    if !config.registry.enabled
+        || timeout(START_TIME, started).await.is_err()
+        || control.store().state() == StoreState::Starting
+    {
+        return SelfCheck { findings: Vec::new(), is_starting: config.registry.enabled };
+    }
+    let error = match (control.store().state(), store) {
+        // Retries would only delay the report.
+        (state @ StoreState::Leaderless(_), _) | (state, None) => state.error().map(|it| it.to_string()),
+        (_, Some(store)) => task::boxed(store.probe()).await.err().map(|it| it.to_string()),
+    };
+    let finding = error.map(|error| {
+        let seen = format!("KV, session and lock requests are failing: {}.", error.trim_end_matches('.'));
+        let advice = "Run `tidings doctor` on that host, or read its log. Check its store certificate, and that it can \
+                      reach the servers' gossip port over TCP.";
+        Finding::new(STORE_REQUESTS, vec![config.name.clone()], seen, advice)
+    });
+    SelfCheck { findings: Vec::from_iter(finding), is_starting: false }
+}
