@@ -32,6 +32,9 @@ pub struct Registry {
     /// When on, the node requests each write with [`Persist::Registry`](crate::Persist::Registry), and confirms the
     /// registration only after the write has finished.
     pub durable: bool,
+    /// Keeps this node's registrations from other members until `RegistryCommand::Publish`.
+    #[doc(hidden)]
+    pub withholds: bool,
     /// The node ID, metadata and other details to publish in this node's own registry entry, default `None`.
     pub node: Option<Box<NodeInfo>>,
     /// Service IDs and names set aside for built-in services, such as a gateway, default none. On this node, only
@@ -84,6 +87,7 @@ impl Default for Registry {
             assigned_generation: 0,
             host_uptime_secs: u32::MAX,
             durable: false,
+            withholds: false,
             node: None,
             reserved: Vec::new(),
             records_max: 1 << 20,

@@ -120,7 +120,10 @@ impl Registry {
         let is_candidate =
             |it: &&Member| it.status == Status::Alive && it.marked() && !former.contains(it.name());
         swim.members.get(&swim.me).filter(|me| me.status == Status::Alive)?;
-        if swim.own_name.is_in_doubt() || !self.has_compared() && swim.others_with_registry() > 0 {
+        if swim.own_name.is_in_doubt()
+            || self.table.is_withholding
+            || !self.has_compared() && swim.others_with_registry() > 0
+        {
             return None;
         }
         let position = |name: &str| hash::bytes(0, name.as_bytes());

@@ -75,6 +75,12 @@ pub enum RegistryCommand {
     /// Executes a registration on behalf of a configuration file, and records that no client made it.
     #[doc(hidden)]
     Configured(Box<RegistryCommand>),
+    /// Sends the registrations that `registry.withholds` has kept from other members, and all later ones.
+    #[doc(hidden)]
+    Publish,
+    /// Removes this node's instances and checks, except built-in ones, and the external nodes that it withholds.
+    #[doc(hidden)]
+    Withdraw,
 }
 
 /// A catalog registration for one node, optionally with a service instance and checks.

@@ -32,6 +32,7 @@ mod saved_results;
 mod self_writes;
 mod share;
 mod validate;
+mod withheld;
 
 pub use self::checks::OwnCheck;
 pub use self::register::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};

@@ -131,6 +131,7 @@ impl Registry {
             suspensions: None,
         };
         let Registry { table, own, texts, clock, .. } = &mut registry;
+        table.is_withholding = config.withholds;
         own.restore(cx, table, journal::read(log, seed, texts));
         // A claim made from now on has to be later than those of earlier runs, even if their log is lost.
         clock.resume(LamportTime(own.generation()));
@@ -258,6 +259,8 @@ impl Registry {
                 self.execute(cx, *command)?;
                 self.own.configured.extend(keys);
             }
+            RegistryCommand::Publish => own.publish_withheld(table),
+            RegistryCommand::Withdraw => own.withdraw(cx, table),
             RegistryCommand::RegisterCheck(spec) => own.register_check(cx, table, spec)?,
             RegistryCommand::Deregister(id) => own.deregister(cx, table, &id),
             RegistryCommand::DeregisterCheck(id) => own.deregister_check(cx, table, &id),
@@ -355,6 +358,7 @@ impl Registry {
     /// Takes out the changes that are not gossiped yet.
     pub(crate) fn take_outbox(&mut self) -> Vec<Update> {
         (self.own.new_instance, self.own.has_new_failure) = (None, false);
+        self.own.outbox.retain(|it| !self.table.withholds(it));
         core::mem::take(&mut self.own.outbox)
     }
 }

@@ -411,7 +411,7 @@ impl SyncSession {
             && self.outgoing.credit > 0
         {
             self.outgoing.credit -= 1;
-            let (updates, done) = self.outgoing.next_frame(time_left);
+            let (updates, done) = self.outgoing.next_frame(table, time_left);
             out.push(Frame::Updates { updates: &updates, last: done }.encode());
             if done {
                 self.outgoing = Outgoing::default();

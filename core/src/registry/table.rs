@@ -62,6 +62,8 @@ pub(crate) struct Table {
     pressure: Pressure,
     /// This node's name, once it has written a record. Its records are never dropped.
     local: Option<Text>,
+    /// This node's registrations must not reach other members yet.
+    pub(super) is_withholding: bool,
     /// Owners that departed so long ago that new members of release 0.3.0 and earlier do not learn of them. The value is
     /// whether there was room for all of the owner's records.
     absent: BTreeMap<Text, bool>,
@@ -101,6 +103,7 @@ impl Table {
             dropped: Dropped::new(seed),
             pressure: Pressure::default(),
             local: None,
+            is_withholding: false,
             absent: BTreeMap::new(),
             evictable: BTreeSet::new(),
             properties: PropertyIndex::new(),
@@ -137,6 +140,13 @@ impl Table {
 
     pub(crate) const fn properties(&self) -> &PropertyIndex {
         &self.properties
+    }
+
+    /// Whether an update must stay on this node.
+    pub(super) fn withholds(&self, update: &Update) -> bool {
+        let is_registration =
+            |key: &Key| self.local.as_ref() == Some(&key.owner) && !key.is_essential() && !key.is_property();
+        self.is_withholding && matches!(update, Update::Put(record) if is_registration(record.key()))
     }
 
     pub(crate) const fn seed(&self) -> u64 {

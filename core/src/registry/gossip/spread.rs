@@ -59,6 +59,9 @@ impl Registry {
     fn send_outbox(&mut self, cx: &mut Context, swim: &mut Swim) {
         let is_urgent = self.own.has_new_failure;
         let updates = self.take_outbox();
+        if updates.is_empty() {
+            return;
+        }
         if cx.config.trace {
             for update in &updates {
                 let preview = status::preview(self.table.seed(), update);
@@ -103,7 +106,7 @@ impl Registry {
         update: &Update,
         first: bool,
     ) {
-        if !can_gossip(swim) {
+        if !can_gossip(swim) || self.table.withholds(update) {
             return;
         }
         let (max, topic) = (swim.message_max(cx), update.key().topic(self.table.seed()));

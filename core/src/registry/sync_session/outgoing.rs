@@ -7,6 +7,7 @@ use super::{TimeLeft, WINDOW};
 use crate::registry::anti_entropy::baseline::Baseline;
 use crate::registry::anti_entropy::frames::FRAME_FILL;
 use crate::registry::record::Update;
+use crate::registry::table::Table;
 
 /// Updates being sent, frame by frame.
 #[derive(Clone, Debug, Default)]
@@ -42,12 +43,14 @@ impl Outgoing {
     }
 
     /// The updates of the next frame, and whether they are the last.
-    pub(super) fn next_frame(&mut self, time_left: TimeLeft<'_>) -> (Vec<u8>, bool) {
+    pub(super) fn next_frame(&mut self, table: &Table, time_left: TimeLeft<'_>) -> (Vec<u8>, bool) {
         let mut frame = Vec::new();
         while let Some(update) = self.peek() {
             let before = frame.len();
             let left = if let Update::Put(record) = &update { time_left(record) } else { None };
-            update.encode_timed(left, &mut frame);
+            if !table.withholds(&update) {
+                update.encode_timed(left, &mut frame);
+            }
             if before > 0 && frame.len() > FRAME_FILL {
                 frame.truncate(before);
                 return (frame, false);

@@ -260,6 +260,11 @@ impl Gate {
         *lock(&self.0.server_acls)
     }
 
+    /// Whether this agent lacks the ACLs that its servers require even for lookups and registrations.
+    pub fn refuses_discovery(&self) -> bool {
+        self.mode() == Mode::Off && self.server_acls().refuses(Scope::Discovery)
+    }
+
     pub fn set_server_acls(&self, acls: ServerAcls) {
         *lock(&self.0.server_acls) = acls;
     }

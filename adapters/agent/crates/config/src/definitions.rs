@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
+use tidings_agent_access::Proof;
 use tidings_agent_catalog::unsupported::Unsupported;
 use tidings_agent_catalog::{self as catalog, Allowed, Fields, Registration, RegistrationError};
 use tidings_core::registry::check::CheckSpec;
@@ -41,6 +42,14 @@ impl Definition {
     pub fn place(&self) -> String {
         format!("'{}': {}", self.file.display(), self.key)
     }
+
+    /// Released versions accepted a value of any type.
+    fn token(&self) -> Option<Proof> {
+        match Fields::of(self.value.clone(), &[]).ok()?.take(&["Token"])? {
+            Value::String(secret) => (!secret.is_empty()).then(|| Proof::of(&secret)),
+            other => Some(Proof::of(&other.to_string())),
+        }
+    }
 }
 
 /// Everything that configuration files register: each ID once.
@@ -56,6 +65,8 @@ pub struct Defined {
     unsupported: Vec<(String, Unsupported)>,
     /// One warning for each ID that a later stanza has taken over.
     redefined: Vec<String>,
+    /// The `token` of each service and standalone check that has one.
+    tokens: BTreeMap<(DefinitionKind, Text), Proof>,
 }
 
 impl Defined {
@@ -96,6 +107,11 @@ impl Defined {
                         .redefined
                         .push(format!("{at}: {problem}. Until then, this one replaces the other"));
                 }
+            }
+            if let Some(id) = service.iter().map(|(id, _)| id).chain(checks.iter().map(|it| &it.id)).next() {
+                let key = (definition.kind, id.clone());
+                defined.tokens.remove(&key);
+                defined.tokens.extend(definition.token().map(|proof| (key, proof)));
             }
             defined.services.extend(service);
             for spec in checks {
@@ -144,6 +160,12 @@ impl Defined {
         let (of_node, others): (Vec<&CheckSpec>, Vec<_>) =
             others.into_iter().partition(|it| it.service_id.is_empty());
         of_node.into_iter().map(check).chain(services).chain(others.into_iter().map(check))
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn tokens(&self) -> &BTreeMap<(DefinitionKind, Text), Proof> {
+        &self.tokens
     }
 
     /// Whether there is nothing to register.

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{GOSSIP_KEY, ROOT, assert_error};
-use crate::harness::{World, secs};
+use crate::harness::{World, millis, secs};
 
 const SERVER: usize = 0;
 const CLIENT: usize = 1;
@@ -86,4 +86,76 @@ fn an_upgrade_or_a_rollout_of_acls_keeps_discovery() {
     world.hosts[SERVER].config = server(true);
     world.crash(SERVER);
     assert_eq!(statuses(&mut world), [200, 200, 403, 403, 403]);
+}
+
+/// Registers `early` and the external service `outside` on a client that has `filed` in its files.
+fn register_early(world: &mut World) {
+    world.hosts[CLIENT].config["consul"]["service"] = json!({"name": "filed"});
+    world.reload(CLIENT);
+    let external = json!({"Node": "n", "Address": "192.0.2.1", "Service": {"Service": "outside"}});
+    for (path, body) in [
+        ("agent/service/register", json!({"Name": "early", "Check": {"TTL": "1h"}})),
+        ("agent/check/pass/service:early", Value::Null),
+        ("catalog/register", external),
+    ] {
+        assert_eq!(world.put(CLIENT, &format!("/v1/{path}"), body).status, 200, "{path}");
+    }
+}
+
+/// Which of those services a host lists.
+fn published(world: &mut World, host: usize) -> [bool; 3] {
+    let reply = world.get(host, &format!("/v1/catalog/services?token={ROOT}"));
+    ["filed", "early", "outside"].map(|it| reply.json().get(it).is_some())
+}
+
+#[test]
+fn early_registrations_never_reach_servers_that_deny_them() {
+    for restarts in [false, true] {
+        let mut world = world(true);
+        world.hosts[SERVER].config["retry_join"] = json!([]);
+        world.isolate(&[CLIENT]);
+        world.start_all();
+        register_early(&mut world);
+        if restarts {
+            world.crash_and_restart(CLIENT);
+        }
+        world.run(secs(20));
+        world.heal();
+        world.eventually("the client removes them", |world| {
+            assert_eq!(published(world, SERVER), [false; 3]);
+            world.count_logged(CLIENT, "no token has authorized") > 0
+        });
+        world.run(millis(100));
+        world.crash_and_restart(CLIENT);
+        assert_eq!(published(&mut world, SERVER), [false; 3]);
+        world.hosts[CLIENT].config["consul"]["acl"] = json!({"enabled": true});
+        world.reload(CLIENT);
+        world.run(secs(3));
+        assert_eq!(published(&mut world, SERVER), [true, false, false]);
+    }
+}
+
+#[test]
+fn early_registrations_are_published_in_a_cluster_without_acls() {
+    for has_server in [true, false] {
+        let mut world = world(false);
+        register_early(&mut world);
+        let other = if has_server { SERVER } else { world.add("other", json!({"consul": {}})) };
+        world.come_back(other);
+        world.run(secs(2));
+        assert_eq!(published(&mut world, other), [true; 3]);
+    }
+}
+
+#[test]
+fn a_client_that_loses_its_acl_settings_keeps_its_registrations() {
+    let mut world = world(true);
+    world.crash(CLIENT);
+    world.hosts[CLIENT].config["consul"] = json!({"acl": {"enabled": true, "tokens": {"default": ROOT}}});
+    world.start_all();
+    world.run(secs(20));
+    register_early(&mut world);
+    world.hosts[CLIENT].config["consul"].as_object_mut().unwrap().remove("acl");
+    world.crash_and_restart(CLIENT);
+    assert_eq!(published(&mut world, SERVER), [true; 3]);
 }

@@ -7,6 +7,7 @@ mod logins;
 mod mixed_settings;
 mod outages;
 mod recovery;
+mod service_files;
 
 use serde_json::{Value, json};
 

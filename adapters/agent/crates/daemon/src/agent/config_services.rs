@@ -3,6 +3,8 @@
 //! HTTP registrations stay, unless a file defines the same ID. The registry records whether a client or a file made
 //! each registration. Versions up to 0.3.0 did not, so a manifest in the data directory also lists what the files defined.
 
+mod permission;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -22,6 +24,7 @@ use tidings_tokio::Error;
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 
+pub(super) use self::permission::PermittedServices;
 use super::error::{Refused, ServicesError};
 
 /// Concurrent registrations, which share disk writes.
@@ -29,7 +32,7 @@ const CONCURRENCY: usize = 256;
 /// The manifest in the data directory.
 const FILE_NAME: &str = "from-files.json";
 
-pub(super) struct ConfigServices {
+struct ConfigServices {
     catalog: LiveCatalog,
     path: Option<PathBuf>,
     state: Mutex<State>,
@@ -77,7 +80,7 @@ impl Stage {
 
 impl ConfigServices {
     /// Reads the previous run's manifest, if there is one.
-    pub(super) fn new(catalog: LiveCatalog, data_dir: Option<&Path>) -> Self {
+    fn new(catalog: LiveCatalog, data_dir: Option<&Path>) -> Self {
         let path = data_dir.map(|dir| dir.join(FILE_NAME));
         let text = path.as_ref().and_then(|path| std::fs::read_to_string(path).ok()).unwrap_or_default();
         let state = State { current: Arc::default(), earlier: Defined::parse_each(&text), manifest: text };
@@ -88,7 +91,7 @@ impl ConfigServices {
     ///
     /// # Errors
     /// A step failed. The changes are rolled back as far as possible.
-    pub(super) async fn apply(&self, desired: &Arc<Defined>) -> Result<(), ServicesError> {
+    async fn apply(&self, desired: &Arc<Defined>) -> Result<(), ServicesError> {
         let mut state = self.state.lock().await;
         if state.earlier.is_empty() && state.current.is_empty() && desired.is_empty() {
             return Ok(());
@@ -116,6 +119,12 @@ impl ConfigServices {
         }
         (state.current, state.earlier) = (desired.clone(), Vec::new());
         Ok(())
+    }
+
+    /// Whether [`apply`](Self::apply) would accept these definitions.
+    async fn validate(&self, desired: &Defined) -> Result<(), ServicesError> {
+        let state = self.state.lock().await;
+        self.check(&Vec::from_iter(state.earlier.iter().chain([&*state.current])), desired).await
     }
 
     /// Finds what the registry would refuse, before anything changes.

@@ -45,7 +45,7 @@ use tidings_tokio::{MemberRequest, Options};
 use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, JoinSet};
 
-use super::config_services::ConfigServices;
+use super::config_services::PermittedServices;
 use super::error::{Interface, ReloadError, ServicesError, StartError};
 
 /// Capacity of the queue of requests that other agents forward; further ones are refused.
@@ -97,6 +97,7 @@ impl BoundParts {
         let rest = rest.map_err(StartError::listen(Interface::Rest))?;
         let dns = bind_dns(registry)?;
         let server_acls = ServerAclWatch::load(registry, log);
+        core.registry.withholds = server_acls.as_ref().is_some_and(ServerAclWatch::is_new);
         let (writer, members) = persist::restore(config, data.as_ref(), core, options, log)?;
         data.iter().for_each(|data| data.record_datacenter(&registry.datacenter, log));
         let store = OpenStore::build(config, data.as_ref(), log)?;
@@ -212,7 +213,9 @@ impl BoundParts {
             parts.tasks.spawn(task::boxed(publishing));
         }
         parts.tasks.spawn(task::boxed(operator.federation.follow(catalog.clone(), log.clone())));
-        parts.services = Some(ConfigServices::new(catalog.clone(), registry.data_dir.as_deref()));
+        let services =
+            parts.services.insert(Arc::new(PermittedServices::new(catalog.clone(), registry, operator)));
+        parts.tasks.spawn(task::boxed(Arc::clone(services).follow()));
         if let Some(store) = parts.store.clone() {
             parts
                 .tasks
@@ -357,7 +360,7 @@ pub(super) struct Parts {
     pub(super) rest: Option<blued::Rest>,
     pub(super) dns: Option<dns::Server>,
     store: Option<Arc<StoreBackend>>,
-    services: Option<ConfigServices>,
+    services: Option<Arc<PermittedServices>>,
     /// Holds the lock on the data directory until its last write is done.
     writer: Option<JoinHandle<()>>,
 }

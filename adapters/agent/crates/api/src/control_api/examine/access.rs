@@ -64,6 +64,15 @@ fn stale_tokens(control: &Control) -> Option<Finding> {
 }
 
 fn missing_acls(control: &Control) -> Option<Finding> {
+    let (node, gate) = (control.node(), control.gate());
+    if (gate.mode(), gate.server_acls()) == (Mode::Off, ServerAcls::Unknown)
+        && node.config().registry.withholds
+        && hosts_by_rules(node).iter().any(|it| it.mode == Mode::Enforced)
+    {
+        let seen = "Other members enforce ACLs, but this agent has none, so it may not publish its services until it sees a server.";
+        let advice = "Set acl.enabled = true on this agent, and reload it.";
+        return Some(Finding::new("acls-missing", vec![node.config().name.clone()], seen, advice));
+    }
     let (Mode::Off, ServerAcls::Enforced { keeps_discovery }) =
         (control.gate().mode(), control.gate().server_acls())
     else {

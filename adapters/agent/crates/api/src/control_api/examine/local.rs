@@ -1,5 +1,6 @@
 //! Findings that only this agent knows about: its last reload, certificate, DNS recursors, handlers and log file.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 
 use tidings_agent_member::dns_status::LookupProbe;
@@ -43,6 +44,8 @@ pub struct LocalState {
     pub unapplied: Mutex<Unapplied>,
     /// Why the last reload failed, if it did.
     pub reload_error: Mutex<Option<String>>,
+    /// One message for each definition in a file whose token does not allow it.
+    pub service_tokens: Mutex<BTreeSet<String>>,
     pub certificates: OnceLock<Arc<Certificates>>,
     pub recursors: OnceLock<Arc<RecursorHealth>>,
     pub dns: OnceLock<LookupProbe>,
@@ -102,6 +105,11 @@ impl LocalState {
                 "restart-required",
                 lock(&self.unapplied).restart_warning(),
                 "The previous values are still in effect. Restart the agent, or undo the change and reload.",
+            ),
+            (
+                "service-token",
+                joined(&Vec::from_iter(lock(&self.service_tokens).iter().cloned())),
+                "Correct the `token` in the definition and reload, or give that token the permission.",
             ),
             (
                 "recursor",
