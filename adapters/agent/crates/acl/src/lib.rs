@@ -42,4 +42,5 @@ mod tokens;
 pub mod validate;
 mod writes;
 
+pub use self::records::tokens_in;
 pub use self::service::Acls;

@@ -79,6 +79,18 @@ fn decode<T: Record>(entry: &Entry) -> Result<T, Response> {
     Ok(record)
 }
 
+/// The tokens that would work after a restore of these entries. `None` if a record cannot be read.
+pub fn tokens_in(entries: &[Entry]) -> Option<Vec<Token>> {
+    fn all<T: Record>(entries: &[Entry]) -> Option<Vec<T>> {
+        let prefix = key(T::KIND, "");
+        entries.iter().filter(|it| it.key.starts_with(&prefix)).map(|it| decode(it).ok()).collect()
+    }
+    let (methods, mut tokens) = (all::<AuthMethod>(entries)?, all::<Token>(entries)?);
+    let has_issuer = |token: &Token| methods.iter().any(|it| it.metadata.issuer == token.metadata.issuer);
+    tokens.retain(|it| !it.has_expired() && (it.owner().is_none() || has_issuer(it)));
+    Some(tokens)
+}
+
 /// Consistent reads. Except with etcd, all of them see the same moment.
 pub(crate) struct Records<'a> {
     pub(crate) backend: &'a StoreBackend,

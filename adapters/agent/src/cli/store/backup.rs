@@ -1,5 +1,7 @@
 //! `backup` and `restore`: the complete store as one file.
 
+mod tokens;
+
 use std::fs::{self, File};
 use std::io::{self, IsTerminal as _, Read as _};
 use std::path::{Path, PathBuf};
@@ -19,6 +21,7 @@ use tidings_agent_runtime::util::quote::EscapedText;
 use tidings_agent_store::backup::archive::{self, Origin};
 use tidings_agent_store::backup::{ACLS_RESTORED, Backup, FILE_BYTES_MAX, RestoreReport};
 
+use self::tokens::TokenChanges;
 use super::Store;
 
 const NOT_SAVED: &str = "Error saving the backup";
@@ -87,6 +90,8 @@ pub(crate) struct Summary {
     datacenter: Option<String>,
     #[serde(flatten)]
     report: Option<RestoreReport>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tokens: Option<TokenChanges>,
 }
 
 /// An agent's response to a restore.
@@ -102,7 +107,14 @@ struct Restored {
 impl Summary {
     fn of(backup: &Backup, origin: &Origin) -> Summary {
         let Origin { created, datacenter, .. } = origin.clone();
-        Summary { keys: backup.key_count(), index: backup.index, created, datacenter, report: None }
+        Summary {
+            keys: backup.key_count(),
+            index: backup.index,
+            created,
+            datacenter,
+            report: None,
+            tokens: None,
+        }
     }
 
     fn contents(&self) -> String {
@@ -175,7 +187,18 @@ pub(crate) async fn restore_and_print(
     let mut summary = Summary::of(&backup, &origin);
     let contents = format!("{}, from {}", summary.contents(), EscapedText(&summary.created));
     if flags.check {
-        return format.print(terminal, &summary, || format!("The backup is intact: {contents}"));
+        if backup.has_acls() && !flags.skip_acls {
+            match TokenChanges::find(&backup, &flags.web, terminal).await {
+                Ok(changes) => summary.tokens = Some(changes),
+                // The file must still be verifiable without a cluster.
+                Err(Failure::Line(why) | Failure::Hinted(why, _) | Failure::Nothing(why)) => {
+                    terminal.warn(format_args!("cannot list the tokens that a restore would change: {why}"))
+                }
+                Err(other) => return Err(other),
+            }
+        }
+        let tokens = summary.tokens.as_ref().map(ToString::to_string).unwrap_or_default();
+        return format.print(terminal, &summary, || format!("The backup is intact: {contents}{tokens}"));
     }
     if flags.skip_acls {
         backup.remove_acls();
