@@ -2,6 +2,7 @@
 
 import json
 import os
+import socket
 import subprocess
 import sys
 from pathlib import Path
@@ -10,7 +11,7 @@ from typing import Any
 sys.path.insert(0, str(Path(__file__).parents[1] / "clients"))
 from sandbox import OFFLINE, Cluster, call, cluster, until  # noqa: E402
 
-__all__ = ["ROOT", "Agent", "Cluster", "call", "cluster", "run", "until"]
+__all__ = ["ROOT", "Agent", "Cluster", "call", "cluster", "instances", "run", "until"]
 ROOT = "5a1d0000-1111-4222-8333-444455556666"
 
 
@@ -19,6 +20,16 @@ def run(site: Cluster, *command: str, check: bool = True, **variables: str) -> s
     done = subprocess.run(command, cwd=site.folder, env=environment, capture_output=True, text=True, timeout=300, check=False)
     assert done.returncode == 0 or not check, f"{command}: {done.stdout}{done.stderr}"
     return done
+
+
+def instances(ip: str, token: str) -> tuple[int, int]:
+    """The number of healthy instances of `web` in DNS and over HTTP, or -1 for an error."""
+    with socket.socket(type=socket.SOCK_DGRAM) as dns:
+        dns.settimeout(10)
+        dns.sendto(b"id\0\0\0\1\0\0\0\0\0\0\3web\7service\6consul\0\0\1\0\1", (ip, 8600))
+        response = dns.recv(512)
+    status, found = call("GET", f"{ip}:8500/v1/health/service/web?passing", None, {"X-Consul-Token": token})
+    return response[7] if response[3] & 15 in (0, 3) else -1, len(found) if status == 200 else -1
 
 
 class Agent:

@@ -11,11 +11,8 @@ import threading
 import time
 from typing import Any
 
-from hosts import Cluster, call, cluster, run, until
-
-LOOKUP = 'node_prefix "" { policy = "read" } service_prefix "" { policy = "read" }'
-DNS_TOKEN = "d0500000-1111-4222-8333-444455556666"
-IS_CONSUL = sys.argv[2] == "consul"
+from hosts import Cluster, call, cluster, instances, run, until
+from secured import DNS_TOKEN, IS_CONSUL, LOOKUP
 
 
 class Host:
@@ -63,13 +60,7 @@ class Host:
         return done.stdout + done.stderr
 
     def instances(self, token: str) -> tuple[int, int]:
-        """The number of healthy instances of `web` in DNS and over HTTP, or -1 for an error."""
-        with socket.socket(type=socket.SOCK_DGRAM) as dns:
-            dns.settimeout(10)
-            dns.sendto(b"id\0\0\0\1\0\0\0\0\0\0\3web\7service\6consul\0\0\1\0\1", (self.ip, 8600))
-            response = dns.recv(512)
-        status, found = self.call("GET", "health/service/web?passing", token)
-        return response[7] if response[3] & 15 in (0, 3) else -1, len(found) if status == 200 else -1
+        return instances(self.ip, token)
 
 
 class Drill:
