@@ -36,7 +36,10 @@ impl Access<'_> {
             Mode::Trial if !self.has_token(gate, head) => {
                 let is_required = gate.tokens().is_some_and(|tokens| tokens.by_name.contains_key(HTTP_TOKEN));
                 // No client can show the empty token.
-                Access { token: is_required.then_some(""), ..self }.refusal(head)
+                let refusal = Access { token: is_required.then_some(""), ..self }.refusal(head)?;
+                // A client would take the refusal for a revocation.
+                let shown = Some(credentials(head)).filter(|it| matches!(it.identity, Identity::Proof(_)));
+                Some(shown.and_then(|it| gate.identify(it).unavailable()).map_or(refusal, Response::from))
             }
             Mode::Trial | Mode::Enforced => None,
         }

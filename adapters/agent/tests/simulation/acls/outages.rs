@@ -222,3 +222,13 @@ fn an_agent_reports_how_old_its_tokens_are() {
         world.crash(HOST);
     }
 }
+
+#[test]
+fn audit_mode_does_not_call_an_unchecked_token_unknown() {
+    let mut world = cluster(json!({"access": {"api": true, "enforce": false}, "http_token": "shared"}));
+    let token = saved_token(&mut world);
+    assert_eq!(world.lookup_status(B, "wrong"), 403);
+    world.crash(HOST);
+    world.crash_and_restart(B);
+    assert_eq!([&token.secret, "shared"].map(|it| world.lookup_status(B, it)), [500, 200]);
+}
