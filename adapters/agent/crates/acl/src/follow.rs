@@ -2,7 +2,7 @@
 
 mod data_dir_token;
 mod outage;
-mod saved;
+pub(crate) mod saved;
 mod saving;
 
 use std::collections::BTreeMap;

@@ -3,16 +3,18 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::{Value, json};
+use tidings_agent_access::{Level, Resource};
 
 use crate::binding::{self, is_identity_name};
+use crate::follow::saved;
 use crate::input;
 use crate::jwt::{Config, Jwt, check_claims, parse_jwks};
 use crate::model::{BindingRule, Kind, Object};
 
-/// Reads the bytes as a JWT, each of its parts, a JWKS, and each request body.
+/// Reads the bytes as a JWT, each of its parts, a JWKS, saved tokens, and each request body.
 ///
 /// # Panics
-/// A JWT without a valid signature is accepted, or claims produce an invalid name.
+/// A JWT without a valid signature is accepted, claims produce an invalid name, or a saved token allows too much.
 pub fn input(data: &[u8]) {
     let config = json!({
         "JWKSURL": "http://127.0.0.1/", "JWTSupportedAlgs": ["RS256", "ES256", "EdDSA"],
@@ -45,6 +47,12 @@ pub fn input(data: &[u8]) {
         assert!(
             grants.unwrap_or_default().service_identities.iter().all(|it| is_identity_name(&it.service_name))
         );
+    }
+    for (_, saved) in
+        saved::read_unchecked(&String::from_utf8_lossy(data)).into_iter().flat_map(|it| it.tokens)
+    {
+        let others = [Resource::Acl, Resource::Agent, Resource::Key, Resource::Keyring, Resource::Operator];
+        assert!(others.into_iter().all(|it| !saved.token.rights.allows(Level::Read, it, b"")));
     }
     let _ = (parse_jwks(data), input::login(data));
     for kind in Kind::ALL {

@@ -159,3 +159,15 @@ fn a_client_that_loses_its_acl_settings_keeps_its_registrations() {
     world.crash_and_restart(CLIENT);
     assert_eq!(published(&mut world, SERVER), [true; 3]);
 }
+
+#[test]
+fn the_saved_state_applies_even_if_it_is_damaged() {
+    for (text, lookup) in
+        [(r#"{"is_enforced":true,"keeps_discovery":false,"had_acls":false}"#, 403), ("{", 200)]
+    {
+        let mut world = world(false);
+        world.crash(CLIENT);
+        world.disk(CLIENT, |disk| std::fs::write(disk.dir.join("server-acls.json"), text).unwrap());
+        assert_eq!(statuses(&mut world), [lookup, lookup, 403, 403, 403]);
+    }
+}

@@ -232,3 +232,16 @@ fn audit_mode_does_not_call_an_unchecked_token_unknown() {
     world.crash_and_restart(B);
     assert_eq!([&token.secret, "shared"].map(|it| world.lookup_status(B, it)), [500, 200]);
 }
+
+#[test]
+fn a_diverged_replica_resolves_no_token() {
+    let mut world = replicated_cluster(json!({}));
+    let unused = world.management_token().secret;
+    let follower = REPLICAS.into_iter().find(|it| Some(*it) != world.leader()).unwrap();
+    world.skip_write(follower, "skipped").unwrap();
+    let is_found = |world: &mut World| world.status(follower).unwrap().advert.is_disputed;
+    world.run_until(secs(60), "the difference is found", is_found).unwrap();
+    REPLICAS.into_iter().filter(|it| *it != follower).for_each(|it| world.crash(it));
+    world.run(secs(20));
+    assert_eq!([follower, B].map(|it| world.lookup_status(it, &unused)), [500; 2]);
+}

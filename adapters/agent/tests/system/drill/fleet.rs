@@ -218,6 +218,20 @@ impl Fleet {
         });
         self.expected.tighten(SPREAD / 2);
     }
+
+    /// Checks that `doctor` tests every member, and blames none for failures that its clients do not see. It may still
+    /// report what the operations did to the network.
+    pub(super) fn check_doctor(&self) {
+        for machine in &self.machines {
+            poll_within(Duration::from_secs(30), || {
+                let output = machine.agent.server.host.command(&self.program).arg("doctor").output().unwrap();
+                let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+                let is_wrong =
+                    ["(store-", "(dns)", "(catalog-", "Not checked"].iter().any(|it| printed.contains(it));
+                if is_wrong || !printed.contains("5 of 5 members") { Err(printed) } else { Ok(()) }
+            });
+        }
+    }
 }
 
 fn log_of(machine: &Machine) -> String {

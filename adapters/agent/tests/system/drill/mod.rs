@@ -51,6 +51,7 @@ fn run(seed: u64) {
         operation.perform(&mut fleet, &mut rng);
         fleet.settle();
     }
+    fleet.check_doctor();
     let (responses, violations) = fleet.expected.results();
     println!("{responses} responses were checked");
     assert!(violations.is_empty(), "seed {seed}:\n{}", violations.join("\n"));

@@ -162,3 +162,32 @@ impl Saved {
         Some(Contents { tokens: tokens.collect::<Option<_>>()?, revoked: self.revoked, confirmed_at })
     }
 }
+
+/// Reads the JSON of a file as if its checksum were right.
+pub(crate) fn read_unchecked(json: &str) -> Option<Contents> {
+    let saved = Saved::decode(&format!("{}\n{json}", checksum(json.as_bytes())))?;
+    let _ = saved.position.check(None);
+    saved.into_contents(&mut Compiler::default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn format_1_is_read_completely() {
+        let json = r#"{"format":1,"owner":{"node_id":"n","datacenter":"dc1","cluster":""},
+            "position":{"store":"s","index":7,"seen_at":1800000000,"allows_by_default":false},
+            "confirmed_at":1800000000,"revoked":["old"],
+            "tokens":[{"hash":"v1:0000000000000000000000000000000000000000000000000000000000000000",
+                "id":"id","expires":"2020-01-01T00:00:00Z","rules":0}],
+            "rules":[[["service",true,"","write"],["service",false,"db","deny"]]]}"#;
+        let Contents { tokens, revoked, confirmed_at } = read_unchecked(json).unwrap();
+        assert_eq!((revoked, confirmed_at.unwrap().timestamp()), (vec!["old".to_owned()], 1_800_000_000));
+        let [(hash, cached)] = &tokens[..] else { panic!("expected one token") };
+        assert_eq!((*hash, &*cached.id, cached.token.has_expired()), (Hash::ANONYMOUS, "id", true));
+        let may_write =
+            |name: &str| cached.token.rights.allows(Level::Write, Resource::Service, name.as_bytes());
+        assert_eq!(["web", "db"].map(may_write), [true, false]);
+    }
+}
