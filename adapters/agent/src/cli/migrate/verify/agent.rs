@@ -113,7 +113,9 @@ pub(super) fn watches([consul, tidings]: &[Description; 2]) -> Outcome {
 }
 
 pub(super) async fn doctor(agents: &Agents) -> Result<Outcome, ApiError> {
-    let findings: Vec<Finding> = agents.tidings.list("agent/problems").await?;
+    let mut findings: Vec<Finding> = agents.tidings.list("agent/problems").await?;
+    // The comparison of DNS covers this, and its own queries can cause the finding.
+    findings.retain(|it| it.trouble != "dns");
     let problems =
         findings.into_iter().filter(|it| !it.past && !HARMLESS.contains(&&*it.trouble)).map(|it| {
             format!(
