@@ -322,3 +322,13 @@ fn web_pages_cannot_read_the_gossip_keys() {
         assert_eq!(response.status, status, "{header:?}");
     }
 }
+
+#[test]
+fn audit_mode_does_not_call_a_token_unknown_without_a_store() {
+    let settings = json!({"access": {"api": true, "enforce": false}, "http_token": secret("old")});
+    let node = Node::start("alpha", &settings, &[]);
+    assert_eq!(
+        [NO_TOKEN, "unchecked", "old"].map(|it| node.get(it, "/v1/catalog/services").status),
+        [403, 500, 200]
+    );
+}

@@ -224,16 +224,6 @@ fn an_agent_reports_how_old_its_tokens_are() {
 }
 
 #[test]
-fn audit_mode_does_not_call_an_unchecked_token_unknown() {
-    let mut world = cluster(json!({"access": {"api": true, "enforce": false}, "http_token": "shared"}));
-    let token = saved_token(&mut world);
-    assert_eq!(world.lookup_status(B, "wrong"), 403);
-    world.crash(HOST);
-    world.crash_and_restart(B);
-    assert_eq!([&token.secret, "shared"].map(|it| world.lookup_status(B, it)), [500, 200]);
-}
-
-#[test]
 fn a_diverged_replica_resolves_no_token() {
     let mut world = replicated_cluster(json!({}));
     let unused = world.management_token().secret;
