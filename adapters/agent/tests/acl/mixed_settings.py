@@ -28,7 +28,7 @@ def effects(site: Cluster, program: str, seed: int) -> set[str]:
     if client_acl.get("enabled"):
         client_acl = {**client_acl, "default_policy": policy, "tokens": {"agent": ROOT}}
     # A client without ACLs cannot check a token, and under the policy "allow" it needs none.
-    tokens = [ROOT, WEB] + ["invalid"] * (policy != "allow" or "tokens" in client_acl)
+    tokens = [ROOT] + [WEB, "invalid"] * (policy != "allow" or "tokens" in client_acl)
     services = [{"name": name, "token": rng.choice(tokens)} for name in ["web", "mail", "queue"]]
     client = Agent(site, program, acl=client_acl, retry_join=[], services=services)
     until("the client listens", lambda: client.call("GET", "agent/self"))
