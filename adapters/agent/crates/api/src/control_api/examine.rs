@@ -10,6 +10,7 @@ pub mod local;
 mod members;
 mod other_stores;
 mod recent;
+mod results;
 pub(crate) mod self_check;
 pub(crate) mod settings;
 pub mod store;

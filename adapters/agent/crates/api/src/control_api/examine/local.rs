@@ -13,9 +13,8 @@ use tidings_agent_store::service::StoreService;
 use tidings_agent_web::tls::Certificates;
 
 use super::finding::{Finding, abridged};
-use super::members;
 use super::recent::Recent;
-use super::self_check::SelfCheck;
+use super::results::{Results, SelfCheck};
 
 /// What the last successful reload did not apply.
 #[derive(Default)]
@@ -54,7 +53,7 @@ pub struct LocalState {
     pub log_file: OnceLock<LogFileProblem>,
     pub(crate) store: OnceLock<Weak<StoreService>>,
     pub(super) self_check: Recent<SelfCheck>,
-    pub(super) member_checks: Recent<members::Results>,
+    pub(super) member_checks: Recent<Results>,
 }
 
 impl LocalState {

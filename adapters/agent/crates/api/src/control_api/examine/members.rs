@@ -13,7 +13,8 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
 use super::finding::{Finding, abridged};
-use super::self_check::{self, STORE_REQUESTS, SelfCheck};
+use super::results::{Results, SelfCheck, Unchecked};
+use super::self_check::{self, STORE_REQUESTS};
 use super::{DoctorReport, access, store};
 use crate::control_api::operator::Operator;
 
@@ -26,19 +27,6 @@ const TIMEOUT: Duration = Duration::from_secs(7);
 const RESPONSE_MAX: usize = 16 << 10;
 /// Findings of one member, and kinds of findings in a report. There are fewer kinds than this.
 const FINDINGS_MAX: usize = 32;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
-pub(super) enum Unchecked {
-    #[error("no valid response in time")]
-    NoResponse,
-    #[error("still starting")]
-    Starting,
-    #[error("no catalog, or not a recent Tidings agent")]
-    Unsupported,
-}
-
-/// By member name.
-pub(super) type Results = Arc<BTreeMap<String, Result<Vec<Finding>, Unchecked>>>;
 
 pub(super) async fn check_all(operator: &Operator) -> Results {
     let check = async {

@@ -3,7 +3,6 @@
 use std::sync::Weak;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
 use tidings_agent_runtime::task;
 use tidings_agent_store::tracker::StoreState;
 use tidings_agent_web::response::written;
@@ -11,6 +10,7 @@ use tidings_tokio::MemberReply;
 use tokio::time::timeout;
 
 use super::finding::Finding;
+use super::results::SelfCheck;
 use super::{access, store_tls};
 use crate::control_api::operator::Operator;
 
@@ -19,14 +19,6 @@ pub(crate) const REQUEST: &[u8] = b"self-check/1";
 pub(super) const STORE_REQUESTS: &str = "store-requests";
 /// Time for an agent that has just started to sync its catalog.
 const START_TIME: Duration = Duration::from_secs(1);
-
-#[derive(Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub(super) struct SelfCheck {
-    pub(super) findings: Vec<Finding>,
-    /// The agent could not try a lookup or a read yet.
-    pub(super) is_starting: bool,
-}
 
 pub(crate) async fn answer(operator: &Operator, reply: MemberReply) {
     reply
