@@ -21,7 +21,9 @@ async fn served() -> BTreeMap<String, (String, String)> {
     std::fs::write(dir.path().join("tls.crt"), issued.cert.pem()).unwrap();
     std::fs::write(dir.path().join("tls.key"), issued.signing_key.serialize_pem()).unwrap();
     create_certificates(dir.path());
-    let store_tls = configure(dir.path(), "tls", &settings("require", CA, SERVER));
+    let mut config = settings("require", CA, SERVER);
+    config["access"] = serde_json::json!({"api": true, "enforce": false});
+    let store_tls = configure(dir.path(), "tls", &config);
     for (store, last) in [("-store", "tidings_store_keys"), ("-store=3", "tidings_store_replica_current")] {
         let agent = start_alpha(
             dir.path(),
