@@ -14,7 +14,7 @@ use chrono::{DateTime, Utc};
 use tidings_agent_runtime::env;
 use tidings_agent_runtime::util::mutex::lock;
 use tokio::sync::{Notify, watch};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, timeout, timeout_at};
 
 pub use self::token::CachedToken;
 use super::scope::Scope;
@@ -32,6 +32,8 @@ pub const BATCH_MAX: usize = 64;
 const WAIT: Duration = Duration::from_secs(7);
 /// The same during a known outage, in case that has just ended.
 const OUTAGE_WAIT: Duration = Duration::from_secs(1);
+/// How long a reload waits for new tokens. The agent handles no signal during that time.
+const PREFETCH_WAIT: Duration = Duration::from_secs(2);
 
 /// Why a client has no token.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -194,6 +196,14 @@ impl TokenCache {
     pub async fn fetch(&self, hash: Hash) {
         if let Some((mut done, time)) = self.enqueue(hash) {
             let _ = timeout(time, done.changed()).await;
+        }
+    }
+
+    /// As [`fetch`](Self::fetch), for several tokens at once.
+    pub(super) async fn prefetch(&self, hashes: &[Hash]) {
+        let end = Instant::now() + PREFETCH_WAIT;
+        for (mut done, _) in Vec::from_iter(hashes.iter().filter_map(|hash| self.enqueue(*hash))) {
+            let _ = timeout_at(end, done.changed()).await;
         }
     }
 

@@ -144,12 +144,21 @@ impl Gate {
 
     /// As [`load`](Self::load), for a request that less than the full scope allows.
     pub async fn load_for(&self, identity: Identity, scope: Scope) {
-        if let Some(hash) = self.hash_in_store(identity)
-            && self.0.cache.needs_fetch(hash, scope)
-            && self.local_token(hash).is_none()
-        {
+        if let Some(hash) = self.hash_to_fetch(identity, scope) {
             Box::pin(self.0.cache.load(hash, scope)).await;
         }
+    }
+
+    /// Fetches the tokens that the agent itself needs for discovery. It waits only briefly for the store.
+    pub async fn prefetch(&self, proofs: impl IntoIterator<Item = Proof>) {
+        let missing = |proof| self.hash_to_fetch(Identity::Proof(proof), Scope::Discovery);
+        let hashes = Vec::from_iter(proofs.into_iter().filter_map(missing));
+        self.0.cache.prefetch(&hashes).await;
+    }
+
+    fn hash_to_fetch(&self, identity: Identity, scope: Scope) -> Option<Hash> {
+        self.hash_in_store(identity)
+            .filter(|hash| self.0.cache.needs_fetch(*hash, scope) && self.local_token(*hash).is_none())
     }
 
     pub async fn authenticate(&self, credentials: Credentials) -> Caller {

@@ -61,13 +61,24 @@ impl Overrides {
     }
 
     pub fn install(&self, gate: &Gate) {
+        gate.set_agent_tokens(self.in_effect());
+    }
+
+    /// Installs the tokens on a running agent. They are fetched first, because DNS cannot wait for a token.
+    pub(crate) async fn fetch_and_install(&self, gate: &Gate) {
+        let AgentTokens { default, dns, .. } = self.in_effect();
+        gate.prefetch(default.into_iter().chain(dns)).await;
+        self.install(gate);
+    }
+
+    fn in_effect(&self) -> AgentTokens {
         let choose = |slot, configured| self.proofs.get(&slot).map_or(configured, |it| it.map(Proof::new));
         let AgentTokens { default, dns, recovery } = self.configured;
-        gate.set_agent_tokens(AgentTokens {
+        AgentTokens {
             default: choose(Slot::Default, default),
             dns: choose(Slot::Dns, dns),
             recovery: choose(Slot::Recovery, recovery),
-        });
+        }
     }
 
     /// Applies a reload. As in Consul, that drops the tokens that are not saved.

@@ -68,14 +68,14 @@ impl Acls {
         lock(&self.shared.initial_management_token).clone_from(&config.initial_management_token);
         let mut overrides = self.overrides.lock().await;
         overrides.replace(next);
-        overrides.install(self.gate());
+        overrides.fetch_and_install(self.gate()).await;
     }
 
     /// The caller has checked `agent:write`.
     pub async fn set_agent_token(&self, request: &Request) -> Result<Response, Response> {
         let mut overrides = self.overrides.lock().await;
         overrides.set(&request.argument, &request.body).await?;
-        overrides.install(self.gate());
+        overrides.fetch_and_install(self.gate()).await;
         drop(overrides);
         self.catch_up().await;
         Ok(Response::done())

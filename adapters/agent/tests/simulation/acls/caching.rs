@@ -163,3 +163,29 @@ fn an_unverified_token_cannot_run_programs() {
         );
     }
 }
+
+#[test]
+fn lookups_never_wait_for_a_new_default_token() {
+    for reloads in [true, false] {
+        let mut world = cluster(json!({"default_token": ROOT}));
+        let token = world.management_token();
+        world.set_round_trip(B, millis(300));
+        let change = if reloads {
+            world.hosts[B].config["default_token"] = token.secret.into();
+            world.write_config(B);
+            world.shared.send(B, "PUT", "/v1/agent/reload", "")
+        } else {
+            world.shared.send(B, "PUT", "/v1/agent/token/default", json!({"Token": token.secret}).to_string())
+        };
+        for _ in 0..40 {
+            let start = world.shared.now();
+            assert_eq!(world.lookup_status(B, ""), 200);
+            assert!(world.shared.now() - start < millis(100), "DNS would have failed");
+            world.run(millis(50));
+        }
+        assert_eq!(world.reply(change).status, 200);
+        world.delete_acl(&token.path);
+        world.run(secs(5));
+        assert_eq!(world.lookup_status(B, ""), 403);
+    }
+}
