@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{A, B, HOST, ROOT, Token, cluster};
-use crate::harness::{World, secs};
+use crate::harness::{World, millis, secs};
 
 const SECRET: &str = "5e000000-1111-4222-8333-444455556666";
 
@@ -66,5 +66,18 @@ fn an_invalid_token_is_only_reported_in_audit_mode_or_without_a_data_directory()
         world.crash_and_restart(B);
         define(&mut world, "web", SECRET.into());
         expect(&mut world, "web", true, Some("registered, although"));
+    }
+}
+
+#[test]
+fn a_reload_either_registers_the_service_or_warns() {
+    let mut world = cluster(json!({"default_token": ROOT}));
+    world.set_round_trip(B, millis(300));
+    for (secret, is_valid) in [(SECRET.to_owned(), false), (world.management_token().secret, true)] {
+        world.hosts[B].config["service"] = json!({"name": "web", "token": secret});
+        world.write_config(B);
+        let reply = format!("{:?}", world.put(B, "/v1/agent/reload", ""));
+        assert_eq!(reply.contains("is not registered"), !is_valid, "{reply}");
+        assert_eq!(world.get(B, "/v1/agent/service/web").status, if is_valid { 200 } else { 404 });
     }
 }

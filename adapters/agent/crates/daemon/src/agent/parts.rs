@@ -432,6 +432,13 @@ impl Parts {
         }
     }
 
+    /// Lets a reload report the services that ACLs hold back.
+    pub(super) async fn check_service_tokens(&self) {
+        if let Some(services) = &self.services {
+            services.check_tokens().await;
+        }
+    }
+
     /// Invalidates this node's sessions after a graceful leave.
     pub(super) async fn leave(&self, log: &Log) {
         if let Some(store) = &self.store {

@@ -96,6 +96,7 @@ impl MainLoop<'_> {
         *lock(&agent.local.unapplied) = unapplied;
         agent.handlers.replace(Arc::clone(&live.handlers));
         self.live = live;
+        agent.parts.check_service_tokens().await;
         if settings.consul.is_on && self.config.core.registry.enabled {
             revision::announce_reload(agent.control()).await;
         }

@@ -62,7 +62,13 @@ impl LocalState {
     }
 
     pub(crate) fn reload_warnings(&self) -> Vec<String> {
-        lock(&self.unapplied).warnings(self)
+        let mut warnings = lock(&self.unapplied).warnings(self);
+        warnings.extend(self.service_token_problem());
+        warnings
+    }
+
+    fn service_token_problem(&self) -> Option<String> {
+        joined(&Vec::from_iter(lock(&self.service_tokens).iter().cloned()))
     }
 
     /// The number of configured watches, and of those that work.
@@ -107,7 +113,7 @@ impl LocalState {
             ),
             (
                 "service-token",
-                joined(&Vec::from_iter(lock(&self.service_tokens).iter().cloned())),
+                self.service_token_problem(),
                 "Correct the `token` in the definition and reload, or give that token the permission.",
             ),
             (

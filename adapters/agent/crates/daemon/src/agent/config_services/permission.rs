@@ -12,13 +12,11 @@ use tidings_agent_api::control_api::Operator;
 use tidings_agent_api::control_api::examine::local::LocalState;
 use tidings_agent_catalog::LiveCatalog;
 use tidings_agent_config::{Defined, DefinitionKind, RegistryConfig, StoreConfig};
-use tidings_agent_runtime::task;
 use tidings_agent_runtime::util::mutex::lock;
 use tidings_agent_runtime::util::quote::Quoted;
 use tidings_core::registry::record::{Key, Kind, Record};
 use tidings_core::registry::service::Text;
 use tokio::sync::{Mutex, Notify};
-use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::{ConfigServices, ServicesError};
@@ -67,34 +65,25 @@ impl PermittedServices {
     /// Registers definitions as they become allowed, until it is aborted.
     pub(in crate::agent) async fn follow(self: Arc<Self>) {
         loop {
-            self.load_tokens().await;
-            let mut state = self.state.lock().await;
-            let (withheld, mut problems) = self.decide(&state.0);
-            if !state.1.is_subset(&withheld) {
-                match self.services.apply(&without(&state.0, &withheld)).await {
-                    Ok(()) => state.1 = withheld,
-                    Err(error) => {
-                        _ = problems.insert(format!("Cannot register the services in files: {error}"))
-                    }
-                }
-            }
-            let is_settled = state.0.tokens().is_empty() && state.1.is_empty();
-            drop(state);
-            self.report(problems);
-            let _ =
-                timeout(if is_settled { Duration::MAX } else { INTERVAL }, self.reloaded.notified()).await;
+            let pause = if self.check_tokens().await { Duration::MAX } else { INTERVAL };
+            let _ = timeout(pause, self.reloaded.notified()).await;
         }
     }
 
-    async fn load_tokens(&self) {
-        let mut loads = JoinSet::new();
-        for proof in self.state.lock().await.0.tokens().values().copied() {
-            let gate = self.gate.clone();
-            loads.spawn(task::boxed(
-                async move { gate.load_for(Identity::Proof(proof), Scope::Discovery).await },
-            ));
+    /// Registers what has become allowed, and reports the rest. Returns whether only a reload can change the result.
+    pub(in crate::agent) async fn check_tokens(&self) -> bool {
+        let proofs = Vec::from_iter(self.state.lock().await.0.tokens().values().copied());
+        self.gate.prefetch(proofs).await;
+        let mut state = self.state.lock().await;
+        let (withheld, mut problems) = self.decide(&state.0);
+        if !state.1.is_subset(&withheld) {
+            match self.services.apply(&without(&state.0, &withheld)).await {
+                Ok(()) => state.1 = withheld,
+                Err(error) => _ = problems.insert(format!("Cannot register the services in files: {error}")),
+            }
         }
-        while loads.join_next().await.is_some() {}
+        self.report(problems);
+        state.0.tokens().is_empty() && state.1.is_empty()
     }
 
     fn report(&self, problems: BTreeSet<String>) {
