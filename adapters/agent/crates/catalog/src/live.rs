@@ -177,6 +177,12 @@ impl LiveCatalog {
         *self.0.settled.borrow() && lock(&self.0.awaited_join).is_none()
     }
 
+    /// Whether [`check_ready`](Self::check_ready) has stopped waiting for the first sync, and has not succeeded yet.
+    #[doc(hidden)]
+    pub fn may_reject_lookups(&self) -> bool {
+        *self.0.settled.borrow() && lock(&self.0.awaited_join).is_some()
+    }
+
     /// Must precede every lookup across nodes. It waits for the first sync, so that a quick restart causes no errors.
     ///
     /// # Errors

@@ -82,6 +82,24 @@ fn a_member_that_hangs_is_named_as_not_checked() {
 }
 
 #[test]
+fn a_member_that_has_joined_but_cannot_sync_is_a_problem() {
+    let mut world = cluster(json!({"agent_recovery_token": "recovery"}));
+    world.crash(B);
+    world.isolate(&[B]);
+    world.come_back(B);
+    world.run(secs(10));
+    assert!(finding(&examine(&mut world, B, "recovery"), "not-ready").is_null(), "`join` is the cause");
+    world.heal();
+    world.set_round_trip(B, secs(2));
+    world.eventually("b joins", |it| it.get(B, "/v1/agent/members?token=recovery").json()[1].is_object());
+    let report = examine(&mut world, B, "recovery");
+    assert_eq!(finding(&report, "not-ready")["members"], json!(["b"]), "{report}");
+    world.heal();
+    world.run(secs(30));
+    assert!(finding(&examine(&mut world, A, ROOT), "not-ready").is_null());
+}
+
+#[test]
 fn the_text_of_a_failed_reload_stays_on_its_host() {
     let mut world = cluster(json!({}));
     world.hosts[B].config["confidential"] = true.into();

@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::finding::{Finding, abridged};
 use super::results::{Results, SelfCheck, Unchecked};
-use super::self_check::{self, STORE_REQUESTS};
+use super::self_check::{self, NOT_READY, STORE_REQUESTS};
 use super::{DoctorReport, access, store};
 use crate::control_api::operator::Operator;
 
@@ -32,13 +32,13 @@ pub(super) async fn check_all(operator: &Operator) -> Results {
     let check = async {
         let (own, mut results) =
             tokio::join!(self_check::read_store(operator), ask_all(operator.control.node()));
-        results.insert(operator.control.node().config().name.clone(), findings_of(own));
+        results.insert(operator.control.node().config().name.clone(), Ok(own));
         Arc::new(results)
     };
     operator.local.member_checks.get_or(Duration::ZERO, task::boxed(check)).await
 }
 
-async fn ask_all(node: &Handle) -> BTreeMap<String, Result<Vec<Finding>, Unchecked>> {
+async fn ask_all(node: &Handle) -> BTreeMap<String, Result<SelfCheck, Unchecked>> {
     let (end, mut results, mut waiting) = (Instant::now() + TIMEOUT, BTreeMap::new(), Vec::new());
     for member in
         node.view().iter().filter(|it| it.status() == Status::Alive && it.name() != node.config().name)
@@ -63,7 +63,7 @@ async fn ask_all(node: &Handle) -> BTreeMap<String, Result<Vec<Finding>, Uncheck
     }
 }
 
-async fn ask(node: &Handle, name: &str) -> Result<Vec<Finding>, Unchecked> {
+async fn ask(node: &Handle, name: &str) -> Result<SelfCheck, Unchecked> {
     let failed = |error| match error {
         Error::Command(CommandError::Request(RequestError::Refused { .. })) => Unchecked::Unsupported,
         _ => Unchecked::NoResponse,
@@ -77,15 +77,8 @@ async fn ask(node: &Handle, name: &str) -> Result<Vec<Finding>, Unchecked> {
         }
         json.extend_from_slice(&part);
     }
-    findings_of(serde_json::from_slice(&json).map_err(|_| Unchecked::NoResponse)?)
-}
-
-fn findings_of(SelfCheck { findings, is_starting }: SelfCheck) -> Result<Vec<Finding>, Unchecked> {
-    match findings.len() {
-        _ if is_starting => Err(Unchecked::Starting),
-        ..=FINDINGS_MAX => Ok(findings),
-        _ => Err(Unchecked::NoResponse),
-    }
+    let check = serde_json::from_slice::<SelfCheck>(&json).ok();
+    check.filter(|it| it.findings.len() <= FINDINGS_MAX).ok_or(Unchecked::NoResponse)
 }
 
 impl DoctorReport {
@@ -96,16 +89,20 @@ impl DoctorReport {
         for (name, result) in results.iter() {
             let may_read = !caller.is_enforced() || caller.may(Level::Read, Resource::Agent, name);
             is_restricted |= !may_read;
-            if let (Err(why), true) = (result, may_read) {
+            let (findings, why) = match result {
+                Ok(check) => (&check.findings[..], check.is_starting.then_some(Unchecked::Starting)),
+                Err(why) => (&[][..], Some(*why)),
+            };
+            if let Some(why) = why.filter(|_| may_read) {
                 unchecked.entry(why).or_default().push(name.as_str());
             }
-            for found in result.iter().flatten().filter(|it| !self.covers(it, name, name == own_name)) {
+            for found in findings.iter().filter(|it| !self.covers(it, name, name == own_name)) {
                 // A member speaks only for itself.
                 let found = Finding::new(&found.trouble, vec![name.clone()], &found.seen, &found.advice);
                 let shown = match &*found.trouble {
                     _ if may_read => Some(found),
                     // Any client of that member notices these.
-                    STORE_REQUESTS | access::DNS => found.without_details(caller),
+                    STORE_REQUESTS | NOT_READY | access::DNS => found.without_details(caller),
                     _ => None,
                 };
                 if let Some(found) = shown {
@@ -134,6 +131,7 @@ impl DoctorReport {
     fn covers(&self, found: &Finding, member: &String, is_own: bool) -> bool {
         self.findings.iter().any(|it| match &*found.trouble {
             STORE_REQUESTS => store::is_outage(it) || is_own && it.trouble == store::UNREACHABLE,
+            NOT_READY => is_own && it.trouble == "join",
             trouble => it.trouble == trouble && it.members.contains(member),
         })
     }

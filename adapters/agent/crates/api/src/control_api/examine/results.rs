@@ -26,4 +26,4 @@ pub(super) enum Unchecked {
 }
 
 /// By member name.
-pub(super) type Results = Arc<BTreeMap<String, Result<Vec<Finding>, Unchecked>>>;
+pub(super) type Results = Arc<BTreeMap<String, Result<SelfCheck, Unchecked>>>;

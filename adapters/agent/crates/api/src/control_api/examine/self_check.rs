@@ -17,6 +17,7 @@ use crate::control_api::operator::Operator;
 /// The whole request. Version 0.5.0 cannot decode it, and refuses it without a warning in its log.
 pub(crate) const REQUEST: &[u8] = b"self-check/1";
 pub(super) const STORE_REQUESTS: &str = "store-requests";
+pub(super) const NOT_READY: &str = "not-ready";
 /// Time for an agent that has just started to sync its catalog.
 const START_TIME: Duration = Duration::from_secs(1);
 
@@ -40,17 +41,20 @@ async fn run(operator: &Operator) -> SelfCheck {
 
 pub(super) async fn read_store(Operator { control, local, .. }: &Operator) -> SelfCheck {
     let (config, store) = (control.node().config(), local.store.get().and_then(Weak::upgrade));
+    let rejects_lookups = || store.as_ref().is_some_and(|it| it.context().catalog.may_reject_lookups());
+    let was_rejecting = rejects_lookups();
     let started = async {
-        control.store().synced().await;
         if let Some(store) = &store {
             store.context().catalog.ready().await;
         }
+        control.store().synced().await;
     };
     if !config.registry.enabled
         || timeout(START_TIME, started).await.is_err()
         || control.store().state() == StoreState::Starting
     {
-        return SelfCheck { findings: Vec::new(), is_starting: config.registry.enabled };
+        let finding = (was_rejecting && rejects_lookups()).then(|| not_ready(&config.name));
+        return SelfCheck { findings: Vec::from_iter(finding), is_starting: config.registry.enabled };
     }
     let error = match (control.store().state(), store) {
         // Retries would only delay the report.
@@ -64,4 +68,10 @@ pub(super) async fn read_store(Operator { control, local, .. }: &Operator) -> Se
         Finding::new(STORE_REQUESTS, vec![config.name.clone()], seen, advice)
     });
     SelfCheck { findings: Vec::from_iter(finding), is_starting: false }
+}
+
+fn not_ready(name: &str) -> Finding {
+    let seen = "Lookups are failing, because the agent has not synced its catalog since it started.";
+    let advice = "If this lasts, check that the agent can reach the other members' gossip port over TCP.";
+    Finding::new(NOT_READY, vec![name.to_owned()], seen, advice)
 }
