@@ -74,6 +74,10 @@ pub fn hosts_by_rules(node: &Handle) -> Vec<RuleGroup> {
     group(alive.filter_map(|name| Some((name, registry.property(name, ACCESS_PROPERTY)?))))
 }
 
+pub fn any_member_enforces(node: &Handle) -> bool {
+    hosts_by_rules(node).iter().any(|it| it.mode == Mode::Enforced)
+}
+
 /// Groups pairs of a host and its announcement.
 fn group<'a>(announced: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<RuleGroup> {
     let mut groups = BTreeMap::new();

@@ -37,7 +37,7 @@ mod tokens;
 pub use self::caller::{Caller, Denied, Need};
 pub use self::digest::{
     RuleGroup, announce_rules, announced_mode, announces_api, announces_default_allow, announces_rules,
-    hosts_by_rules,
+    any_member_enforces, hosts_by_rules,
 };
 pub use self::gate::{AgentTokens, Gate, Mode};
 pub use self::lint::deny_mistake;

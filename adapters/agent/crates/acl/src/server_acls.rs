@@ -6,7 +6,9 @@ use std::time::Duration;
 use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
-use tidings_agent_access::{Gate, Mode, ServerAcls, announced_mode, announces_default_allow, hosts_by_rules};
+use tidings_agent_access::{
+    Gate, Mode, ServerAcls, announced_mode, announces_default_allow, any_member_enforces,
+};
 use tidings_agent_catalog::LiveCatalog;
 use tidings_agent_config::RegistryConfig;
 use tidings_agent_runtime::log::Log;
@@ -125,7 +127,7 @@ impl ServerAclWatch {
                     && matches!(tracker.state(), StoreState::None | StoreState::Private)
                     && catalog.is_complete()
                     && !catalog.is_alone()
-                    && !any_member_enforces(&catalog)
+                    && !any_member_enforces(catalog.node())
                 {
                     // The cluster has no servers. That is not saved, because it may still get some.
                     gate.set_server_acls(ServerAcls::Off);
@@ -188,11 +190,7 @@ async fn withdraw(catalog: &LiveCatalog, log: &Log) {
 }
 
 fn has_joined_without_acls(catalog: &LiveCatalog) -> bool {
-    catalog.node().is_synced() && !catalog.is_alone() && !any_member_enforces(catalog)
-}
-
-fn any_member_enforces(catalog: &LiveCatalog) -> bool {
-    hosts_by_rules(catalog.node()).iter().any(|it| it.mode == Mode::Enforced)
+    catalog.node().is_synced() && !catalog.is_alone() && !any_member_enforces(catalog.node())
 }
 
 /// `None` if no server has announced one.

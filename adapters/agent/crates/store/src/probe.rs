@@ -28,9 +28,11 @@ impl StoreService {
         let read = self.retry(&request, || Progress::within(RETRY_TIME), here);
         match timeout(TIMEOUT, read).await.map_err(|_| StoreError::NoLeader)? {
             Ok(Served::Here(response) | Served::Forwarded(response)) => match response.status {
+                // The probe has no token, so a denial also shows that the store serves requests.
                 StatusCode::OK | StatusCode::FORBIDDEN => Ok(()),
                 _ => Err(response.into()),
             },
+            // `doctor` has a separate finding for an agent that lacks the others' etcd settings.
             Err(ApiError::Store(StoreError::NoStore { .. })) => Ok(()),
             Err(error) => Err(error),
         }

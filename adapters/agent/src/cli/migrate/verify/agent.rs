@@ -11,8 +11,9 @@ use super::checklist::Outcome;
 use crate::cli::migrate::agents::{Agents, Config};
 use crate::cli::migrate::api::{Api, ApiError, nullable};
 
-/// Findings that are no reason to keep Consul, which shares the same disks, links and recursors.
-const HARMLESS: [&str; 4] = ["store-slow-disk", "store-slow-link", "store-diverged-copy", "recursor"];
+/// Findings that are no reason to keep Consul, which shares the same disks, links and recursors. The comparison of DNS
+/// covers `dns`, and its own queries can cause that finding.
+const HARMLESS: [&str; 5] = ["store-slow-disk", "store-slow-link", "store-diverged-copy", "recursor", "dns"];
 
 /// The response of `/v1/agent/self`.
 #[derive(Deserialize)]
@@ -113,9 +114,7 @@ pub(super) fn watches([consul, tidings]: &[Description; 2]) -> Outcome {
 }
 
 pub(super) async fn doctor(agents: &Agents) -> Result<Outcome, ApiError> {
-    let mut findings: Vec<Finding> = agents.tidings.list("agent/problems").await?;
-    // The comparison of DNS covers this, and its own queries can cause the finding.
-    findings.retain(|it| it.trouble != "dns");
+    let findings: Vec<Finding> = agents.tidings.list("agent/problems").await?;
     let problems =
         findings.into_iter().filter(|it| !it.past && !HARMLESS.contains(&&*it.trouble)).map(|it| {
             format!(

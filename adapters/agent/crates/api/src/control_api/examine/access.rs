@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use tidings_agent_access::{Credentials, Mode, RuleGroup, Scope, ServerAcls, hosts_by_rules};
+use tidings_agent_access::{
+    Credentials, Mode, RuleGroup, Scope, ServerAcls, any_member_enforces, hosts_by_rules,
+};
 use tidings_agent_member::control::Control;
 use tidings_agent_member::dns_status::LookupFailure;
 use tidings_agent_store::tracker::{Location, StoreState};
@@ -67,7 +69,7 @@ fn missing_acls(control: &Control) -> Option<Finding> {
     let (node, gate) = (control.node(), control.gate());
     if (gate.mode(), gate.server_acls()) == (Mode::Off, ServerAcls::Unknown)
         && node.config().registry.withholds
-        && hosts_by_rules(node).iter().any(|it| it.mode == Mode::Enforced)
+        && any_member_enforces(node)
     {
         let seen = "Other members enforce ACLs, but this agent has none, so it may not publish its services until it sees a server.";
         let advice = "Set acl.enabled = true on this agent, and reload it.";
