@@ -26,7 +26,8 @@ def effects(site: Cluster, program: str, seed: int) -> set[str]:
     if policy:
         server.ready().ok("PUT", "acl/token", {"SecretID": WEB, "ServiceIdentities": [{"ServiceName": "web"}]})
     if client_acl.get("enabled"):
-        client_acl = {**client_acl, "default_policy": policy, "tokens": {"agent": ROOT}}
+        # Consul denies requests before it has a server, and caches that denial for `token_ttl`.
+        client_acl = {**client_acl, "default_policy": policy, "token_ttl": "1s", "tokens": {"agent": ROOT}}
     # A client without ACLs cannot check a token, and under the policy "allow" it needs none.
     tokens = [ROOT] + [WEB, "invalid"] * (policy != "allow" or "tokens" in client_acl)
     services = [{"name": name, "token": rng.choice(tokens)} for name in ["web", "mail", "queue"]]
@@ -35,9 +36,12 @@ def effects(site: Cluster, program: str, seed: int) -> set[str]:
     client.call("PUT", "agent/service/register", {"Name": "early"}, "")
     server.ok("PUT", f"agent/join/{client.ip}")
     until("the client has a server", lambda: client.call("GET", "kv/none")[0] == 404)
+    time.sleep(2)
     client.call("PUT", "agent/service/register", {"Name": "late"}, "")
-    seen = {path for path, text in [("catalog/services", "db"), ("operator/keyring", site.key)]
-            if text in str(client.call("GET", path, token="")[1])}
+    # Consul 1.8 serves the keyring only on servers, whatever the token.
+    keyring_agent = client if program == site.tidings else server
+    seen = {path for agent, path, text in [(client, "catalog/services", "db"), (keyring_agent, "operator/keyring", site.key)]
+            if text in str(agent.call("GET", path, token="")[1])}
     for path, body in [("event/fire/a", None), ("kv/a", "1"), ("catalog/deregister", {"Node": "db"})]:
         seen |= {path} if client.call("PUT", path, body, "")[0] == 200 else set()
     # Consul's client syncs up to 3 s after it has found a server.
