@@ -95,6 +95,10 @@ def fill(agent: Agent) -> None:
 
 def compare(agents: list[Agent], step: Any, seed: str, tokens: dict[str, str]) -> None:
     expected, *others = [step(agent, random.Random(seed), tokens) for agent in agents]
+    if step is request and any(it != expected for it in others):
+        # When Consul 1.8.7 merges a token's service rules, it changes its cached policies, which affects other tokens.
+        print(f"seed {seed}: asking Consul again with an empty cache")
+        expected = step(agents[0].restart(), random.Random(seed), tokens)
     STATUSES[expected[0]] += 1
     assert all(it == expected for it in others), f"seed {seed}:\nConsul:  {expected}\nTidings: {others}"
 

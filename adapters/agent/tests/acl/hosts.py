@@ -47,7 +47,14 @@ class Agent:
         (site.folder / f"{self.name}.json").write_text(json.dumps(config))
         (site.folder / f"{self.name}-overlay.json").write_text(json.dumps(overlay or {}))
         mode = ["-consul", f"-consul-overlay={self.name}-overlay.json"] if program == site.tidings else []
-        self.process = site.spawn(self.name, [program, "agent", *mode, f"-config-file={self.name}.json"])
+        self.spawn = lambda: site.spawn(self.name, [program, "agent", *mode, f"-config-file={self.name}.json"])
+        self.process = self.spawn()
+
+    def restart(self) -> "Agent":
+        self.process.kill()
+        self.process.wait()
+        self.process = self.spawn()
+        return self.ready()
 
     def call(self, method: str, path: str, body: object = None, token: str = ROOT) -> tuple[int, Any]:
         return call(method, f"{self.address}/v1/{path}", body, {"X-Consul-Token": token})
