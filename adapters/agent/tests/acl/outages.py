@@ -3,61 +3,31 @@
 Usage: outages.py PATH_TO_TIDINGS native|consul
 """
 
-import json
-import shutil
 import socket
 import sys
 import threading
 import time
-from typing import Any
 
-from hosts import Cluster, call, cluster, instances, run, until
-from secured import DNS_TOKEN, IS_CONSUL, LOOKUP
+import secured
+from hosts import Cluster, cluster, instances, until
+from secured import DNS_TOKEN, LOOKUP
 
 
-class Host:
-    def __init__(self, site: Cluster, number: int, role: str) -> None:
-        self.site, self.name, self.ip = site, f"n{number}", f"127.0.0.{number}"
-        ca, cert, key = "consul-agent-ca.pem", f"dc1-{role}-consul-0.pem", f"dc1-{role}-consul-0-key.pem"
-        config: dict[str, Any] = {"node_name": self.name, "data_dir": self.name, "rejoin_after_leave": True,
-                                  "retry_join": [f"127.0.0.{it}" for it in (1, 2, 3)], "retry_interval": "1s"}
-        if IS_CONSUL:
-            config |= {"bind_addr": self.ip, "client_addr": self.ip, "encrypt": site.key,
-                       "ca_file": ca, "cert_file": cert, "key_file": key,
-                       "verify_incoming": True, "verify_outgoing": True, "verify_server_hostname": True,
-                       "acl": {"enabled": True, "default_policy": "deny", "tokens": {"dns": DNS_TOKEN}}}
-            config |= {"server": True, "bootstrap_expect": 3} if role == "server" else {}
-        else:
-            config |= {"bind": self.ip, "http_addr": self.ip, "dns_addr": self.ip, "rpc_addr": f"{self.ip}:7373",
-                       "encrypt_key": site.key, "snapshot_path": f"{self.name}/snapshot", "store_tls": "require",
-                       "store_tls_ca_file": ca, "store_tls_cert_file": cert, "store_tls_key_file": key,
-                       "access": {"api": True}, "dns_token": DNS_TOKEN}
-            config |= {"store": 3, "store_tls_require_client_cert": True} if role == "server" else {}
-        (site.folder / f"{self.name}.json").write_text(json.dumps(config))
+class Host(secured.Host):
+    def __init__(self, site: Cluster, number: int, is_server: bool) -> None:
+        super().__init__(site, number, is_server)
+        self.provision(DNS_TOKEN)
         self.start()
 
-    def start(self) -> None:
-        mode = ["-consul-overlay=overlay.hcl"] if IS_CONSUL else []
-        self.process = self.site.spawn(self.name, [self.site.tidings, "agent", *mode, f"-config-file={self.name}.json"])
-        until(f"{self.name} listens", lambda: self.call("GET", "status/leader", ""))
-
     def kill(self) -> None:
-        self.process.kill()
-        self.process.wait()
+        self.run("systemctl kill")
 
     def wipe(self) -> None:
-        self.kill()
-        shutil.rmtree(self.site.folder / self.name)
-
-    def call(self, method: str, path: str, token: str, body: object = None) -> tuple[int, Any]:
-        return call(method, f"{self.ip}:8500/v1/{path}", body, {"X-Consul-Token": token})
+        """Keeps only the gossip key."""
+        self.run("systemctl kill || true; find /var/lib/tidings -mindepth 1 ! -name keyring -delete")
 
     def command(self, line: str, check: bool = True) -> str:
-        """Runs a command with the management token, over RPC where that is the default."""
-        variables = {"CONSUL_HTTP_ADDR": f"{self.ip}:8500", "TIDINGS_HTTP_TOKEN_FILE": "root.token"}
-        variables |= {} if IS_CONSUL else {"TIDINGS_RPC_ADDR": f"{self.ip}:7373"}
-        done = run(self.site, self.site.tidings, *line.split(), check=check, **variables)
-        return done.stdout + done.stderr
+        return self.run(f"tidings {line}", check)
 
     def instances(self, token: str) -> tuple[int, int]:
         return instances(self.ip, token)
@@ -65,16 +35,15 @@ class Host:
 
 class Drill:
     def __init__(self, site: Cluster) -> None:
-        for line in ["ca create", "cert create -server", "cert create -client"]:
-            run(site, site.tidings, "tls", *line.split())
-        (site.folder / "overlay.hcl").write_text("accept_gossip_encryption = true")
-        self.servers = [Host(site, 1, "server")]
-        self.clients = [Host(site, it, "client") for it in (4, 5)]
+        secured.create_ca(site)
+        self.servers = [Host(site, 1, is_server=True)]
+        # These addresses are not in `retry_join`, so the clients must find each other without a seed.
+        self.clients = [Host(site, it, is_server=False) for it in (6, 7)]
         # A bootstrap whose client has left must not use up the only one.
         with socket.create_connection((self.clients[0].ip, 8500)) as abandoned:
             abandoned.sendall(b"PUT /v1/acl/bootstrap HTTP/1.1\r\nHost: a\r\n\r\n")
             time.sleep(1)
-        self.servers += [Host(site, it, "server") for it in (2, 3)]
+        self.servers += [Host(site, it, is_server=True) for it in (2, 3)]
         self.await_redundancy()
         host = self.servers[0]
         self.root = host.call("PUT", "acl/bootstrap", "")[1]["SecretID"]
@@ -92,8 +61,7 @@ class Drill:
 
     def restart_clients_and_discover(self) -> None:
         for client in self.clients:
-            client.process.terminate()
-            client.process.wait()
+            client.run("systemctl stop")
         start = time.monotonic()
         for client in self.clients:
             client.start()
@@ -122,7 +90,7 @@ class Drill:
         """Follows the messages."""
         host = self.servers[0]
         until("the error has advice", lambda: "restore -data-dir" in self.clients[0].command("restore store.snap", check=False))
-        host.command(f"restore -data-dir={host.name} store.snap")
+        host.command(f"restore -data-dir={host.data} store.snap")
         for server in self.servers:
             server.start()
         until("doctor names the next step", lambda: "`tidings force-leave " in host.command("doctor", check=False))
@@ -141,7 +109,7 @@ class Drill:
         for server in self.servers:
             server.start()
         until("the error names the file", lambda: "force-leave.token" in host.command("force-leave n1", check=False))
-        self.remove_old_servers(f"-token-file={host.name}/force-leave.token")
+        self.remove_old_servers(f"-token-file={host.data}/force-leave.token")
         assert "tidings acl bootstrap" in host.command("restore store.snap", check=False)
         host.command(f"restore -token={host.call('PUT', 'acl/bootstrap', '')[1]['SecretID']} store.snap")
 

@@ -12,7 +12,7 @@ import time
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from hosts import cluster, instances, until
-from secured import IS_CONSUL, Host, SecuredCluster, documented
+from secured import IS_CONSUL, Host, SecuredCluster, create_ca, documented
 
 INSTALL_CERTIFICATE = documented("security.md", "server.key /etc/tidings/tls/")
 
@@ -78,7 +78,7 @@ def renew_certificates(it: SecuredCluster) -> None:
 
 
 def replace_ca(it: SecuredCluster) -> None:
-    it.create_ca()
+    create_ca(it.site)
     for host in it.hosts:
         host.run(documented("security.md", "cat ca.pem >>"))
     renew_certificates(it)

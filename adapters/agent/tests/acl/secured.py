@@ -1,4 +1,4 @@
-"""A cluster with encrypted gossip, required TLS, default deny and tokens only in the store, for `procedures.py`.
+"""A cluster with encrypted gossip, required TLS, default deny and tokens only in the store.
 
 Each host has a loopback address and a directory. Shell functions stand in for systemd and the `tidings` group.
 """
@@ -44,6 +44,10 @@ def documented(page: str, text: str, **placeholders: str) -> str:
     return script
 
 
+def create_ca(site: Cluster) -> None:
+    run(site, "sh", "-ec", 'rm -f consul-agent-ca*; "$0" tls ca create; cp consul-agent-ca.pem ca.pem', site.tidings)
+
+
 class Host:
     def __init__(self, site: Cluster, number: int, is_server: bool) -> None:
         self.site, self.name, self.ip, self.is_server = site, f"n{number}", f"127.0.0.{number}", is_server
@@ -51,6 +55,13 @@ class Host:
         self.etc, self.data = self.root / "etc", self.root / "data"
         (self.etc / "tls").mkdir(parents=True)
         self.data.mkdir()
+
+    def provision(self, dns_token: str) -> None:
+        self.configure(dns_token)
+        self.issue_certificate()
+        self.run("cp ca.pem server.pem server.key /etc/tidings/tls/")
+        self.replace_rpc_key()
+        (self.data / "keyring").write_text(json.dumps([self.site.key]))
 
     def configure(self, dns_token: str) -> None:
         ca, cert, key = (str(self.etc / "tls" / it) for it in ["ca.pem", "server.pem", "server.key"])
@@ -114,7 +125,7 @@ class SecuredCluster:
     def __init__(self, site: Cluster) -> None:
         self.site, self.dns_token, self.count = site, DNS_TOKEN, 0
         self.hosts: list[Host] = []
-        self.create_ca()
+        create_ca(site)
         for is_server in [True] * 3 + [False] * 3:
             self.add_host(is_server).start()
         self.reader, self.owner, self.restarted = self.hosts[3:]
@@ -143,21 +154,12 @@ class SecuredCluster:
         assert status == 200, created
         return created
 
-    def create_ca(self) -> None:
-        script = 'rm -f consul-agent-ca*; "$0" tls ca create; cp consul-agent-ca.pem ca.pem'
-        run(self.site, "sh", "-ec", script, self.site.tidings)
-
     def add_host(self, is_server: bool) -> Host:
         self.count += 1
         host = Host(self.site, self.count, is_server)
-        host.configure(self.dns_token)
-        host.issue_certificate()
-        host.run("cp ca.pem server.pem server.key /etc/tidings/tls/")
-        host.replace_rpc_key()
+        host.provision(self.dns_token)
         if self.hosts:
             shutil.copy(self.hosts[0].data / "keyring", host.data)
-        else:
-            (host.data / "keyring").write_text(json.dumps([self.site.key]))
         self.hosts.append(host)
         return host
 
