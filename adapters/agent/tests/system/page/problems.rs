@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use super::browser::Browser;
 use super::{agent, put};
+use crate::support::web::request;
 
 #[test]
 fn a_problem_of_the_store_is_listed_before_those_of_services() {
@@ -24,6 +25,23 @@ fn a_problem_of_the_store_is_listed_before_those_of_services() {
 
     put(beta_addr, "/v1/agent/leave", &Value::Null);
     browser.wait_for_all(".verdict .subject", &["api on alpha"]);
+    assert_eq!(browser.errors(), [Value::Null; 0]);
+}
+
+#[test]
+fn the_overview_does_not_call_unchecked_members_healthy() {
+    let Some(browser) = Browser::open() else { return };
+    let dir = tempfile::tempdir().unwrap();
+    let (alpha, addr) = agent(dir.path(), "alpha", &[]);
+    let join = format!("-join={}", alpha.shown::<SocketAddr>("Bind addr"));
+    std::fs::write(dir.path().join("beta.json"), "{}").unwrap();
+    let (_beta, beta_addr) = agent(dir.path(), "beta", &["-config-file=beta.json", &join]);
+    std::fs::write(dir.path().join("beta.json"), "{").unwrap();
+    assert_eq!(request(beta_addr, "PUT", "/v1/agent/reload", "").status, 500);
+    browser.load(&format!("http://{addr}/"));
+    browser.wait_for(".verdict", "Not checked: DNS");
+    browser.press("Run doctor");
+    browser.wait_for_all(".verdict.warn h1", &["Doctor found 1 problem"]);
     assert_eq!(browser.errors(), [Value::Null; 0]);
 }
 

@@ -22,6 +22,12 @@ async function examine() {
   redraw();
 }
 
+/**
+ * The number of current problems in the open report, or `undefined` without one.
+ * @returns {number | undefined}
+ */
+export const doctorProblems = () => examination?.report?.findings.filter((it) => !it.past).length;
+
 /** A finding may name an address that is no member. */
 const members = (names) =>
   listed(

@@ -8,12 +8,15 @@ import { accusers } from "../journal.js";
 import { UNSTEADY, isChecking } from "../problems.js";
 import { href } from "../routes.js";
 import { badge, button, hiddenText, lasting, link, nodeLink, serviceLink } from "../widgets.js";
-import { findingItem } from "./doctor.js";
+import { doctorProblems, findingItem } from "./doctor.js";
 
 /** Problems that are shown before the user expands the list, and then with each press. */
 const [FIRST_PROBLEMS, MORE_PROBLEMS] = [6, 50];
 
 export function verdictText(wrong) {
+  if (!wrong && doctorProblems()) {
+    return `Doctor found ${count(doctorProblems(), "problem")}`;
+  }
   if (!wrong && cluster.hidden.node === "all") {
     return `The cluster's health is unknown. ${hiddenText("all", "nodes")}`;
   }
@@ -97,7 +100,9 @@ export function verdictSection() {
     // Planned work comes first when it is requested, so that the limit does not hide it.
     const all = showsMaintenance ? [...maintenance, ...wrong] : wrong;
     const isSevere = wrong.some((it) => it.state === "failed" || it.state === "critical");
-    const tone = isSevere ? "bad" : wrong.length ? "warn" : (cluster.hidden.service || isChecking()) && "limited";
+    const hasProblems = wrong.length > 0 || doctorProblems() > 0;
+    const needsDoctor = !hasProblems && doctorProblems() === undefined && cluster.nodes.size > 1;
+    const tone = isSevere ? "bad" : hasProblems ? "warn" : (cluster.hidden.service || isChecking()) && "limited";
     const toggle = button(
       `${number(maintenance.length)} in maintenance`,
       () => {
@@ -113,6 +118,8 @@ export function verdictSection() {
         h("h1", { tabindex: -1 }, verdictText(wrong.length)),
         h("div", maintenance.length > 0 && toggle, action),
       ),
+      needsDoctor &&
+        h("p.soft.small", "Not checked: DNS, store access and certificates on other members. Doctor tests those."),
       all.length > 0 && h("ul", all.slice(0, limit).map(item)),
       all.length > limit &&
         button(`Show more (${number(all.length - limit)} left)`, () => {
