@@ -118,12 +118,16 @@ def expired_certificates(it: SecuredCluster) -> None:
 
 
 def lost_management_token(it: SecuredCluster) -> None:
-    lost, address = accessor_id(it, it.secret()), it.reader.call("GET", "status/leader", "")[1]
-    (leader,) = (host for host in it.servers if address.startswith(f"{host.ip}:"))
-    leader.run("rm root.token")
+    lost = accessor_id(it, it.secret())
+    it.reader.run("rm root.token")
     it.restart_client()
-    leader.run(documented("acl-api.md", "acl-bootstrap-reset") + "mv operator.token root.token")
-    leader.run(f"tidings acl token delete -accessor-id={lost}; ! tidings acl bootstrap")
+    for server in reversed(it.servers):
+        server.run(documented("acl-api.md", "acl-bootstrap-reset"))
+        assert not (server.data / "acl-bootstrap-reset").exists()
+        if it.secret("operator"):
+            break
+    it.reader.run("mv operator.token root.token")
+    it.reader.run(f"tidings acl token delete -accessor-id={lost}; ! tidings acl bootstrap")
 
 
 def restore_backup(it: SecuredCluster) -> None:

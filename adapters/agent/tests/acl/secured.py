@@ -130,7 +130,8 @@ class SecuredCluster:
             self.add_host(is_server).start()
         self.reader, self.owner, self.restarted = self.hosts[3:]
         self.await_redundancy()
-        self.reader.run(documented("acl-api.md", "bootstrap | awk").splitlines()[-1] + "; mv operator.token root.token")
+        (bootstrap,) = (it for it in documented("acl-api.md", "bootstrap | awk").splitlines() if "awk" in it)
+        self.reader.run(f"{bootstrap}; mv operator.token root.token")
         self.acl("policy", {"Name": "lookup", "Rules": LOOKUP})
         self.acl("token", {"SecretID": DNS_TOKEN, "Policies": [{"Name": "lookup"}]})
         self.web_token = self.acl("token", {"ServiceIdentities": [{"ServiceName": "web"}]})["SecretID"]
