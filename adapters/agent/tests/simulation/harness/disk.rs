@@ -27,6 +27,8 @@ pub(crate) struct Disk {
     pub(crate) capacity: Option<u64>,
     /// The agent cannot find out the capacity.
     pub(crate) is_unmeasurable: bool,
+    /// A torn append has no hole, which a replica could not tell from a damaged record.
+    pub(crate) writes_in_order: bool,
     /// Counts the wipes, and the writes that have failed or were slow. After one, a restarted agent may know less.
     pub(super) losses: u64,
     pub(super) writes: u64,
@@ -83,7 +85,7 @@ impl Disk {
             match rng.below(4) {
                 0 => torn.clear(),
                 1 => torn.truncate(at),
-                2 => torn[..at].fill(0),
+                2 if !self.writes_in_order => torn[..at].fill(0),
                 _ => {}
             }
             file.set_len(range.start).and_then(|()| file.write_all(&torn)).unwrap();

@@ -31,6 +31,9 @@ pub(super) fn lose_minority(Run { world, rng, .. }: &mut Run) -> Result<(), Stri
     let mut voters = world.healthy_voters().unwrap();
     rng.shuffle(&mut voters);
     let (intact, lost) = voters.split_at(voters.len() / 2 + 1);
+    // A simulated exit also cuts the power, and can precede the sync that a real agent waits for. With a damaged record, this
+    // voter would not be intact.
+    world.disk(intact[0], |disk| disk.writes_in_order = true);
     let restart_as = |world: &mut World, name: String| {
         world.note(&format!("renaming {} to {name}", world.hosts[intact[0]].name));
         world.stop(intact[0], AgentSignal::Terminate);
