@@ -235,3 +235,24 @@ fn a_diverged_replica_resolves_no_token() {
     world.run(secs(20));
     assert_eq!([follower, B].map(|it| world.lookup_status(it, &unused)), [500; 2]);
 }
+
+#[test]
+fn a_reload_warns_of_an_agent_token_that_does_not_work() {
+    for (key, name) in [("dns_token", "DNS"), ("default_token", "default")] {
+        let mut world = cluster(json!({}));
+        let [valid, unused] = [(); 2].map(|()| world.management_token().secret);
+        let reload_with = |world: &mut World, secret: &str| {
+            world.defaults[key] = secret.into();
+            world.write_config(B);
+            let reply = world.put(B, &format!("/v1/agent/reload?token={ROOT}"), "");
+            assert_eq!(reply.status, 200, "{reply:?}");
+            reply.headers.get("x-tidings-warning").map(|it| format!("{it:?}")).unwrap_or_default()
+        };
+        assert_eq!(reload_with(&mut world, &valid), "");
+        assert!(reload_with(&mut world, "mistyped").contains(&format!("The {name} token is unknown")));
+        world.crash(HOST);
+        world.run(secs(10));
+        assert!(reload_with(&mut world, &unused).contains(&format!("The {name} token cannot be checked")));
+        assert_eq!(reload_with(&mut world, &valid), "");
+    }
+}

@@ -8,7 +8,7 @@ use super::serf::Nothing;
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ReloadStatus {
-    /// What the last successful reload did not apply, and whether the certificate has expired.
+    /// What the last successful reload did not apply, and the certificates and tokens that do not work.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
@@ -19,5 +19,5 @@ pub(super) async fn run(operator: Operator, request: Nothing) -> Result<ReloadSt
 }
 
 pub(super) async fn status(operator: Operator, _: Nothing) -> Result<ReloadStatus, OperationError> {
-    Ok(ReloadStatus { warnings: operator.local.reload_warnings() })
+    Ok(ReloadStatus { warnings: operator.local.reload_warnings(operator.control.gate()) })
 }

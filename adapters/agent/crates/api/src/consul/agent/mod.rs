@@ -275,8 +275,11 @@ pub(super) async fn reload(api: &ConsulApi, _: &Request) -> Response {
     if let Err(error) = api.process.reload().await {
         return Response::refused(error);
     }
-    let mut warnings: Vec<_> =
-        api.operator.iter().flat_map(|operator| operator.local.reload_warnings()).collect();
+    let mut warnings: Vec<_> = api
+        .operator
+        .iter()
+        .flat_map(|operator| operator.local.reload_warnings(operator.control.gate()))
+        .collect();
     if warnings.len() > WARNING_HEADERS_MAX {
         let more = warnings.split_off(WARNING_HEADERS_MAX - 1).len();
         warnings.push(format!("The agent's log has {more} more warnings"));

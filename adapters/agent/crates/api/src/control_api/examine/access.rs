@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use tidings_agent_access::{
-    Credentials, Mode, RuleGroup, Scope, ServerAcls, any_member_enforces, hosts_by_rules,
+    AgentTokens, Credentials, Gate, Identity, Mode, RuleGroup, Scope, ServerAcls, any_member_enforces,
+    hosts_by_rules,
 };
 use tidings_agent_member::control::Control;
 use tidings_agent_member::dns_status::LookupFailure;
@@ -52,6 +53,22 @@ fn default_token(control: &Control) -> Option<Finding> {
         let seen = "The default token is unknown, revoked or expired, so all requests without a token fail.";
         let advice = "Replace `default_token` and reload the agent, or run `tidings acl set-agent-token default` on it.";
         Finding::new("default-token", vec![control.node().config().name.clone()], seen, advice)
+    })
+}
+
+/// A reload installs these tokens even if they do not work, because the previous ones may allow more.
+pub(super) fn agent_token_warnings(gate: &Gate) -> impl Iterator<Item = String> {
+    let AgentTokens { default, dns, .. } = gate.agent_tokens();
+    let tokens = [("default", default, "requests without a token"), ("DNS", dns, "DNS lookups")];
+    tokens.into_iter().filter_map(|(name, proof, clients)| {
+        let caller = gate
+            .identify_for(Credentials { identity: Identity::Proof(proof?), from: None }, Scope::Discovery);
+        let why = match caller.unavailable() {
+            Some(_) if caller.is_enforced() => "cannot be checked without the store",
+            None if caller.is_rejected() => "is unknown, revoked or expired",
+            _ => return None,
+        };
+        Some(format!("The {name} token {why}, so {clients} fail"))
     })
 }
 

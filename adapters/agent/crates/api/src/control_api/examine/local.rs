@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 
+use tidings_agent_access::Gate;
 use tidings_agent_member::dns_status::LookupProbe;
 use tidings_agent_member::dns_status::recursor_health::RecursorHealth;
 use tidings_agent_member::handlers::Handlers;
@@ -12,6 +13,7 @@ use tidings_agent_runtime::util::mutex::lock;
 use tidings_agent_store::service::StoreService;
 use tidings_agent_web::tls::Certificates;
 
+use super::access;
 use super::finding::{Finding, abridged};
 use super::recent::Recent;
 use super::results::{Results, SelfCheck};
@@ -61,9 +63,10 @@ impl LocalState {
         self.certificates.get()?.problem()
     }
 
-    pub(crate) fn reload_warnings(&self) -> Vec<String> {
+    pub(crate) fn reload_warnings(&self, gate: &Gate) -> Vec<String> {
         let mut warnings = lock(&self.unapplied).warnings(self);
         warnings.extend(self.service_token_problem());
+        warnings.extend(access::agent_token_warnings(gate));
         warnings
     }
 
