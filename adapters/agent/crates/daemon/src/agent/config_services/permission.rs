@@ -17,7 +17,7 @@ use tidings_agent_runtime::util::quote::Quoted;
 use tidings_core::registry::record::{Key, Kind, Record};
 use tidings_core::registry::service::Text;
 use tokio::sync::{Mutex, Notify};
-use tokio::time::timeout;
+use tokio::time::sleep;
 
 use super::{ConfigServices, ServicesError};
 
@@ -65,8 +65,11 @@ impl PermittedServices {
     /// Registers definitions as they become allowed, until it is aborted.
     pub(in crate::agent) async fn follow(self: Arc<Self>) {
         loop {
-            let pause = if self.check_tokens().await { Duration::MAX } else { INTERVAL };
-            let _ = timeout(pause, self.reloaded.notified()).await;
+            if self.check_tokens().await {
+                self.reloaded.notified().await;
+            }
+            // A reload makes the first check itself.
+            sleep(INTERVAL).await;
         }
     }
 
