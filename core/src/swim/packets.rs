@@ -76,6 +76,11 @@ impl Scratch {
         }
     }
 
+    #[cold]
+    fn for_one_node() -> Box<Self> {
+        Box::new(Self::new(CHUNK_MIN, CHUNK_MAX))
+    }
+
     /// To be lent to many nodes.
     pub(crate) fn shared() -> Self {
         Self::new(CHUNK_SHARED, CHUNK_SHARED)
@@ -143,8 +148,9 @@ impl Packets {
         core::mem::swap(&mut self.scratch, lent);
     }
 
+    #[inline]
     pub(crate) fn scratch(&mut self) -> &mut Scratch {
-        self.scratch.get_or_insert_with(|| Box::new(Scratch::new(CHUNK_MIN, CHUNK_MAX)))
+        self.scratch.get_or_insert_with(Scratch::for_one_node)
     }
 
     pub(crate) fn release_memory(&mut self) {

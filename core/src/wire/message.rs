@@ -191,7 +191,15 @@ fn read_meta<'a>(r: &mut Reader<'a>) -> Result<&'a [u8], Malformed> {
 }
 
 /// An address: 4 bytes, 16 bytes, or none. IPv4 in its IPv6 form is IPv4, as it is for Go.
+#[inline]
 pub(super) fn read_ip(r: &mut Reader<'_>) -> Result<Option<IpAddr>, Malformed> {
+    match r.take_raw::<4>() {
+        Some(octets) => Ok(Some(octets.into())),
+        None => read_any_ip(r),
+    }
+}
+
+fn read_any_ip(r: &mut Reader<'_>) -> Result<Option<IpAddr>, Malformed> {
     let mut bytes = [0; 16];
     match r.short_bytes(&mut bytes)? {
         0 => Ok(None),
@@ -218,7 +226,11 @@ pub(super) fn write_ip<B: BufMut>(w: &mut Writer<'_, B>, ip: IpAddr) {
 }
 
 /// The six version bytes; fewer count as none, more are ignored.
+#[inline]
 fn read_versions(r: &mut Reader<'_>) -> Result<Option<Versions>, Malformed> {
+    if let Some(bytes) = r.take_raw() {
+        return Ok(Some(Versions::from_bytes(bytes)));
+    }
     let mut bytes = [0; 6];
     let len = r.short_bytes(&mut bytes)?;
     Ok((len >= bytes.len()).then(|| Versions::from_bytes(bytes)))

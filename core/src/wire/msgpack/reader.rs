@@ -65,6 +65,15 @@ impl<'a> Reader<'a> {
         false
     }
 
+    /// Reads a byte string of exactly `N` bytes, if one is next in its shortest encoding.
+    #[inline]
+    pub(crate) fn take_raw<const N: usize>(&mut self) -> Option<[u8; N]> {
+        const { assert!(N < 32) };
+        let (bytes, rest) = self.rest.strip_prefix(&[0xa0 | N as u8])?.split_first_chunk()?;
+        self.rest = rest;
+        Some(*bytes)
+    }
+
     /// An unsigned integer.
     ///
     /// # Errors
