@@ -196,76 +196,49 @@ extern crate std;
 mod marks;
 
 pub mod actor;
-mod btree;
-mod command;
+mod collections;
 pub mod config;
 mod context;
-mod datagram;
-mod deferred;
-mod error;
-mod event;
-mod evidence;
-mod exchange;
-mod hash;
-mod holdings;
-mod input;
-mod lamport;
-mod metrics;
-mod node;
-mod output;
-mod rng;
-mod state_cache;
-mod time;
-mod timers;
-mod trace;
-mod trouble_log;
-
-#[doc(hidden)]
-pub mod diagnosis;
-#[doc(hidden)]
-pub mod discovery;
 pub mod embedding;
-#[doc(hidden)]
-pub mod federation;
+mod interface;
 #[doc(hidden)]
 pub mod log;
+mod node;
 pub mod registry;
+mod released;
 #[doc(hidden)]
 pub mod requests;
+mod rng;
 pub mod serf;
-#[doc(hidden)]
-pub mod store;
+mod standalone;
 pub mod swim;
 pub mod testing;
-#[doc(hidden)]
-pub mod trie;
-pub mod view;
 #[doc(hidden)]
 pub mod wire;
 
 pub use crate::actor::Actor;
-#[doc(hidden)]
-#[allow(deprecated)]
-pub use crate::command::HeardReport;
-pub use crate::command::{
+#[doc(inline)]
+pub use crate::collections::trie::Trie;
+pub use crate::config::Config;
+pub use crate::interface::command::{
     Command, CommandError, Encryption, EventReceipts, JoinFailure, KeyCommand, KeyReport, QueryParams,
     RemovalReport, Reply, Seeds, Token,
 };
-pub use crate::config::Config;
-pub use crate::error::{ConfigError, Malformed, Misuse, Refusal, Refused};
-pub use crate::event::{
+pub use crate::interface::error::{ConfigError, Malformed, Misuse, Refusal, Refused};
+pub use crate::interface::event::{
     Answer, AnswerKind, Event, MemberEvent, MemberEventKind, Query, QueryId, SeedsTried, UserEvent,
 };
-pub use crate::evidence::{Evidence, HostNetwork};
-#[doc(hidden)]
-#[allow(deprecated)]
-pub use crate::holdings::Holding;
-pub use crate::holdings::ResourceUsage;
-pub use crate::input::{CheckId, Input, PersistId, ResolveId, StreamEvent, StreamId};
-pub use crate::lamport::{LamportClock, LamportTime};
-pub use crate::metrics::{Metrics, Stats};
+pub use crate::interface::evidence::{Evidence, HostNetwork};
+pub use crate::interface::holdings::ResourceUsage;
+pub use crate::interface::input::{CheckId, Input, PersistId, ResolveId, StreamEvent, StreamId};
+pub use crate::interface::lamport::{LamportClock, LamportTime};
+pub use crate::interface::metrics::{Metrics, Stats};
+pub use crate::interface::output::{Output, Persist, StreamAction};
+pub use crate::interface::time::Time;
+pub use crate::interface::trace::{Cause, Decision, ProbeResult, Trace};
+pub use crate::interface::view::View;
 pub use crate::node::Node;
-pub use crate::output::{Output, Persist, StreamAction};
+pub use crate::released::root::*;
 #[doc(inline)]
 pub use crate::requests::{RequestCommand, RequestError, RequestEvent};
 pub use crate::serf::coordinates::coordinate::Coordinate;
@@ -273,11 +246,6 @@ pub use crate::serf::restart::restore::Restored;
 pub use crate::swim::table::member::{Identity, Incarnation, Member, State, Status, Versions};
 pub use crate::swim::table::tags::Tags;
 pub use crate::testing::ViewPool;
-pub use crate::time::Time;
-pub use crate::trace::{Cause, Decision, ProbeResult, Trace};
-#[doc(inline)]
-pub use crate::trie::Trie;
-pub use crate::view::View;
 
 /// Runs the README's code as a doc test.
 #[cfg(doctest)]

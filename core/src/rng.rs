@@ -5,7 +5,7 @@ use core::time::Duration;
 use chacha20::ChaCha8Rng;
 use rand_core::{Rng as _, SeedableRng as _};
 
-use crate::time::nanos;
+use crate::interface::time::nanos;
 
 /// A generator made from the seed given to the node. ChaCha's stream is specified, so the same
 /// seed draws the same numbers with every release and on every platform.

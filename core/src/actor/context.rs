@@ -9,12 +9,12 @@ use bytes::Bytes;
 
 use super::effects::{ActorOutput, Callback, Effects};
 use super::{Actor, ActorTrace, CallId, PersistError, Timer};
-use crate::command::{Command, Token};
+use crate::interface::command::{Command, Token};
+use crate::interface::time::Time;
+use crate::interface::view::View;
 use crate::node::Node;
 use crate::requests::{RequestCommand, RequestId};
 use crate::rng::Substream;
-use crate::time::Time;
-use crate::view::View;
 
 /// An actor's interface to its node, timers, storage and other members.
 ///

@@ -9,7 +9,7 @@ use super::storage::Storage;
 use super::timers::Timers;
 use super::trace::Tracer;
 use super::{Actor, CallId};
-use crate::command::{Command, Token};
+use crate::interface::command::{Command, Token};
 use crate::requests::RequestCommand;
 use crate::rng::Rng;
 

@@ -33,13 +33,13 @@ pub use self::storage::{PersistError, STORAGE_MAX, StorageError};
 pub use self::timers::Timer;
 pub use self::trace::ActorTrace;
 #[doc(no_inline)]
-pub use crate::command::{Command, CommandError, Reply, Token};
+pub use crate::interface::command::{Command, CommandError, Reply, Token};
 #[doc(no_inline)]
-pub use crate::event::Event;
+pub use crate::interface::event::Event;
+#[doc(no_inline)]
+pub use crate::interface::time::Time;
 #[doc(inline)]
 pub use crate::requests::{RequestError, RequestId};
-#[doc(no_inline)]
-pub use crate::time::Time;
 
 /// Identifies a call to [`Actor::on_call`], so that the reply reaches the caller. Pass it to [`Context::reply`]. The
 /// code that runs the actor, such as `tidings-tokio`, assigns the ID.

@@ -11,12 +11,12 @@ use bytes::{Bytes, BytesMut};
 use super::effects::{ActorOutput, Callback, Effects, is_actor_token};
 use super::storage::{Storage, StorageError};
 use super::{Actor, ActorTrace, CallId, Context};
-use crate::command::{CommandError, Reply, Token};
-use crate::event::Event;
+use crate::interface::command::{CommandError, Reply, Token};
+use crate::interface::event::Event;
+use crate::interface::output::Output;
+use crate::interface::time::Time;
 use crate::node::Node;
-use crate::output::Output;
 use crate::requests::{RequestCommand, RequestError, RequestEvent, RequestId};
-use crate::time::Time;
 
 /// Maximum size in bytes of an actor's response to a request (16 MiB). If a response is larger, the requesting actor
 /// gets [`RequestError::AnswerLost`] instead.

@@ -2,7 +2,7 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
-use crate::time::Time;
+use crate::interface::time::Time;
 
 /// Identifies one of an actor's timers. Choose any number and pass it to
 /// [`Context::set_timer`](super::Context::set_timer).

@@ -7,7 +7,7 @@ use core::fmt;
 use bytes::Bytes;
 
 use super::Timer;
-use crate::command::Token;
+use crate::interface::command::Token;
 use crate::requests::RequestError;
 
 /// A record of an actor's internal activity, for debugging. See

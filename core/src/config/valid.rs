@@ -4,7 +4,7 @@ use alloc::format;
 
 use super::presets::DAY;
 use super::{Config, valid_name};
-use crate::error::ConfigError;
+use crate::interface::error::ConfigError;
 use crate::wire::limits::{LARGE_MAX, USER_EVENT_MAX};
 
 /// Maximum bytes that a buffered event takes besides its name and payload.

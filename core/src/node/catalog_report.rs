@@ -1,6 +1,6 @@
 //! Describes the catalog for a diagnosis. The Serf layer sends the report, but cannot see the registry above it.
 
-use crate::evidence::{CatalogReport, CatalogUsage, short_hash};
+use crate::interface::evidence::{CatalogReport, CatalogUsage, short_hash};
 use crate::registry::CatalogStatus;
 
 impl From<&CatalogStatus> for CatalogReport {

@@ -2,8 +2,10 @@
 
 use alloc::sync::Arc;
 
-use crate::command::{Command, CommandError, Reply, Token};
+use crate::context::timers::Key;
 use crate::context::{Context, reply};
+use crate::interface::command::{Command, CommandError, Reply, Token};
+use crate::interface::trace::Cause;
 use crate::node::Node;
 use crate::registry::command::{RegistryCommand, RegistryError};
 use crate::requests::RequestError;
@@ -11,8 +13,6 @@ use crate::serf::Leaving;
 use crate::swim::joining::first_attempt::is_in_first_attempt;
 use crate::swim::joining::join_table::JoinRequest;
 use crate::swim::spreading::gossip::Class;
-use crate::timers::Key;
-use crate::trace::Cause;
 
 impl Node {
     pub(super) fn on_command(&mut self, token: Token, command: Command) {

@@ -1,10 +1,10 @@
 //! Orders the steps of a graceful leave that involve several layers (`core/docs/serf.md#leaving`).
 
-use crate::command::{CommandError, Token};
 use crate::context::reply;
+use crate::context::timers::Tick;
+use crate::interface::command::{CommandError, Token};
 use crate::node::Node;
 use crate::serf::{LeaveOutcome, Leaving};
-use crate::timers::Tick;
 
 impl Node {
     pub(super) fn leave(&mut self, token: Token) {

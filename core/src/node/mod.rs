@@ -2,36 +2,40 @@
 
 mod catalog_report;
 mod commands;
+mod datagram;
+mod deferred;
+mod exchange;
 mod leave;
 mod notices;
 mod registry;
+pub(crate) mod state_cache;
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use crate::command::Command;
 use crate::config::Config;
 use crate::context::Context;
-use crate::deferred::Deferred;
-use crate::error::{ConfigError, Misuse};
-use crate::input::{Input, StreamEvent, WriteId};
-use crate::metrics::{Metrics, Stats};
-use crate::output::Output;
+use crate::context::timers::{Due, Key, Tick};
+use crate::interface::command::Command;
+use crate::interface::error::{ConfigError, Misuse};
+use crate::interface::input::{Input, StreamEvent, WriteId};
+use crate::interface::metrics::{Metrics, Stats};
+use crate::interface::output::Output;
+use crate::interface::time::Time;
+use crate::interface::trace::Cause;
+use crate::interface::view::View;
+use crate::node::deferred::Deferred;
+use crate::node::state_cache::StateCache;
 use crate::registry::Registry;
 use crate::requests::Requests;
 use crate::serf::Serf;
 use crate::serf::coordinates::coordinate::Coordinate;
 use crate::serf::restart::restore::Restored;
-use crate::state_cache::StateCache;
 use crate::swim::Swim;
 use crate::swim::spreading::gossip::Class;
 use crate::swim::table::member::Status;
-use crate::time::Time;
-use crate::timers::{Due, Key, Tick};
-use crate::trace::Cause;
-use crate::view::View;
 
 /// Capacity of the output queue that an idle node retains: the outputs of one second.
 const IDLE_OUTPUTS_CAPACITY: usize = 2;

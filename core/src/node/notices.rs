@@ -1,9 +1,9 @@
 //! Passes the changes that SWIM reports to the layers above it.
 
-use crate::command::{CommandError, Reply};
 use crate::context::{Context, reply};
-use crate::deferred::Deferred;
+use crate::interface::command::{CommandError, Reply};
 use crate::node::Node;
+use crate::node::deferred::Deferred;
 use crate::serf::Serf;
 use crate::swim::joining::join_table::JoinOutcome;
 use crate::swim::{Notice, Swim};

@@ -23,13 +23,14 @@ use super::remote_write::subject;
 use super::service::Text;
 use super::state::Registry;
 use super::table::Table;
+use crate::collections::hash;
+use crate::collections::trie::Record as _;
 use crate::context::Context;
-use crate::event::Event;
-use crate::lamport::LamportTime;
+use crate::context::timers;
+use crate::interface::event::Event;
+use crate::interface::lamport::LamportTime;
 use crate::swim::Swim;
 use crate::swim::table::member::{Member, Status};
-use crate::trie::Record as _;
-use crate::{hash, timers};
 
 /// Interval between reviews of the orphans. Each review reads all records once.
 const REVIEW_INTERVAL: Duration = Duration::from_millis(250);

@@ -30,10 +30,10 @@ use super::check::{Check, Health};
 use super::node::NodeInfo;
 use super::record::{Entry, Kind, LentKey, Record};
 use super::service::{Service, Text};
-use crate::btree::{Map, Set, Value};
+use crate::collections::btree::{Map, Set, Value};
+use crate::collections::trie::Trie;
+use crate::interface::view::View;
 use crate::swim::table::member::{Member, Status};
-use crate::trie::Trie;
-use crate::view::View;
 
 use addresses::AddressIndex;
 use index::{HasSortKey, Sorted, find};

@@ -7,9 +7,9 @@ use core::time::Duration;
 
 use super::check::{CheckSpec, Health, OUTPUT_MAX, Probe, cut};
 use super::service::Text;
-use crate::input::CheckId;
+use crate::interface::input::CheckId;
+use crate::interface::time::{Time, nanos};
 use crate::rng::Rng;
-use crate::time::{Time, nanos};
 
 /// How long after its time-out a probe may still report that it timed out.
 const GRACE: Duration = Duration::from_secs(1);

@@ -22,8 +22,8 @@ use bytes::BufMut;
 use self::body::{read_body, write_body};
 use super::interner::Interner;
 use super::record::{Body, Key, Kind, LentKey, Record, Stamp, Update};
-use crate::error::Malformed;
-use crate::hash;
+use crate::collections::hash;
+use crate::interface::error::Malformed;
 use crate::wire::limits::{NAME_MAX, REGISTRY_RECORD_MAX};
 use crate::wire::msgpack::{Dialect, Reader, Writer};
 
@@ -206,7 +206,7 @@ mod tests {
     use super::super::node::NodeInfo;
     use super::super::service::{Address, Meta, Service, Text, Weights};
     use super::*;
-    use crate::lamport::LamportTime;
+    use crate::interface::lamport::LamportTime;
 
     fn key(kind: Kind, id: &str) -> Key {
         Key { owner: "n1".into(), node: "n1".into(), kind, id: id.into() }

@@ -16,15 +16,15 @@ use super::limits::at_most;
 use super::remote_write::{self, SentWrite, subject};
 use super::service::Text;
 use super::state::Registry;
-use crate::command::{CommandError, Reply, Token};
+use crate::collections::trie::Record as _;
 use crate::context::{Context, reply};
-use crate::error::Refusal;
-use crate::input::StreamId;
+use crate::interface::command::{CommandError, Reply, Token};
+use crate::interface::error::Refusal;
+use crate::interface::input::StreamId;
 use crate::swim::Swim;
 use crate::swim::joining::streams::Purpose;
 use crate::swim::table::member::{Member, Status};
 use crate::swim::table::members::Members;
-use crate::trie::Record as _;
 use crate::wire::message::malformed;
 
 /// Writes that may be under way to other agents; more are refused.

@@ -17,12 +17,12 @@ use super::interner::Interner;
 use super::own::{LocalRecords, Recovered, SavedRecord};
 use super::record::{Key, Kind, Update};
 use super::table::Table;
-use crate::command::Token;
 use crate::context::Context;
-use crate::error::Malformed;
-use crate::input::{StreamId, WriteId};
+use crate::interface::command::Token;
+use crate::interface::error::Malformed;
+use crate::interface::input::{StreamId, WriteId};
+use crate::interface::output::{Output, Persist};
 use crate::log::{self, Entry};
-use crate::output::{Output, Persist};
 use crate::wire::msgpack::{Dialect, Reader, Writer};
 
 /// The log may always grow by this much before it is compacted.

@@ -60,8 +60,7 @@ mod view;
 
 pub(crate) use self::state::Registry;
 
-#[doc(hidden)]
-pub use crate::log;
+pub use crate::released::registry::*;
 
 pub use self::own::{NODE_MAINTENANCE, OwnCheck, SERVICE_MAINTENANCE};
 pub use self::properties::VERSION_PROPERTY;

@@ -1,7 +1,7 @@
 //! The details that the registry stores about a node.
 
 use super::service::{Meta, Text};
-use crate::lamport::LamportTime;
+use crate::interface::lamport::LamportTime;
 
 /// A node's details in the catalog. An agent registers them for itself, or for an external node (one that runs no
 /// agent).

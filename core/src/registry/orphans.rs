@@ -14,11 +14,11 @@ use core::time::Duration;
 
 use super::record::{Key, Record};
 use super::service::Text;
+use crate::collections::trie::{Record as _, Trie};
 use crate::context::Context;
-use crate::lamport::LamportTime;
-use crate::time::Time;
-use crate::timers;
-use crate::trie::{Record as _, Trie};
+use crate::context::timers;
+use crate::interface::lamport::LamportTime;
+use crate::interface::time::Time;
 
 /// The owner under which readers see an orphan's records. It sorts last, so that it wins a tie between claims.
 pub(super) const NOBODY: &str = "\u{10ffff}orphan";

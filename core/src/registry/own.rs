@@ -18,8 +18,8 @@ use super::record::{Body, Key, Kind, Record, Stamp, Update};
 use super::service::Text;
 use super::table::{MergeResult, Table};
 use crate::context::Context;
-use crate::event::Event;
-use crate::time::Time;
+use crate::interface::event::Event;
+use crate::interface::time::Time;
 
 mod check_scheduler;
 mod checks;

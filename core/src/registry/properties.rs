@@ -18,9 +18,9 @@ use super::limits::at_most;
 use super::record::{Body, Key, Kind, LentKey, Record};
 use super::service::Text;
 use super::state::Registry;
-use crate::command::Token;
 use crate::context::Context;
-use crate::event::Event;
+use crate::interface::command::Token;
+use crate::interface::event::Event;
 
 /// The name of the node that properties are about.
 pub(super) const NODE: &str = "tidings-properties";

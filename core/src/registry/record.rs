@@ -12,8 +12,8 @@ use core::num::NonZeroU64;
 use super::check::Check;
 use super::node::NodeInfo;
 use super::service::{Service, Text};
-use crate::hash;
-use crate::trie;
+use crate::collections::hash;
+use crate::collections::trie;
 
 /// The version of a registry record, assigned by its owner, the only agent that writes the record. When two copies of a
 /// record differ, members keep the one with the greater stamp.

@@ -8,8 +8,8 @@ use super::encoding::RECORD_MAX;
 use super::limits::{fits, key_fits};
 use super::record::{Body, Key, Kind, Record, Stamp, Update};
 use super::service::Text;
-use crate::command::{CommandError, Reply, Token};
-use crate::input::StreamId;
+use crate::interface::command::{CommandError, Reply, Token};
+use crate::interface::input::StreamId;
 
 /// The writes under way between this agent and others.
 #[derive(Clone, Debug, Default)]

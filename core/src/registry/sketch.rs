@@ -48,7 +48,7 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 use self::walk::{Walk, window_end};
-use crate::hash;
+use crate::collections::hash;
 
 mod decoder;
 #[cfg(test)]

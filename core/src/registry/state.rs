@@ -28,14 +28,14 @@ use super::service::Text;
 use super::sync_session::SyncSession;
 use super::table::{Limits, Table};
 use super::view::RegistryView;
-use crate::command::{CommandError, Reply, Token};
 use crate::config::Config;
 use crate::context::{Context, reply};
-use crate::event::Event;
-use crate::holdings::ResourceUsage;
-use crate::input::{CheckId, StreamId};
-use crate::lamport::{LamportClock, LamportTime};
-use crate::output::Output;
+use crate::interface::command::{CommandError, Reply, Token};
+use crate::interface::event::Event;
+use crate::interface::holdings::ResourceUsage;
+use crate::interface::input::{CheckId, StreamId};
+use crate::interface::lamport::{LamportClock, LamportTime};
+use crate::interface::output::Output;
 use crate::swim::Swim;
 
 /// The registry layer of a node.

@@ -33,8 +33,8 @@ use super::interner::Interner;
 use super::record::{Record, Update};
 use super::sketch::{Decoder, Difference, Sketch, SketchError};
 use super::table::{FULL_KEY, Table};
-use crate::error::{Malformed, Refusal};
-use crate::time::Time;
+use crate::interface::error::{Malformed, Refusal};
+use crate::interface::time::Time;
 use crate::wire::message::malformed;
 
 /// Symbols sent with the hello: enough to find one changed record, mostly.

@@ -16,8 +16,8 @@ use super::properties::{self, PropertyIndex};
 use super::record::{Key, Kind, LentKey, Record, Stamp, Update, owner_position};
 use super::service::Text;
 use super::sketch::Sketch;
-use crate::time::Time;
-use crate::trie::{Pool, Trie};
+use crate::collections::trie::{Pool, Trie};
+use crate::interface::time::Time;
 
 /// The key of the sketch that every member keeps up to date, so that a comparison needs no pass over all
 /// records on either side.
@@ -165,7 +165,8 @@ impl Table {
     /// encoded bytes have this hash.
     pub(crate) fn holds(&self, key: LentKey<'_>, stamp: Stamp, content: impl FnOnce() -> u64) -> bool {
         self.find(key).is_some_and(|it| {
-            it.stamp() == stamp && crate::trie::Record::digest(it) == key.digest(stamp, content())
+            it.stamp() == stamp
+                && crate::collections::trie::Record::digest(it) == key.digest(stamp, content())
         })
     }
 
@@ -264,7 +265,7 @@ impl Table {
         let first = self.records.rank(start, &least);
         (first..)
             .map_while(|rank| self.records.nth(rank))
-            .take_while(move |record| crate::trie::Record::hash(*record) <= end)
+            .take_while(move |record| crate::collections::trie::Record::hash(*record) <= end)
     }
 
     /// An agent's node record.
@@ -336,7 +337,7 @@ impl Table {
 
     /// Replaces `old`. `original` is set if the record is a copy of that check without its output.
     fn put(&mut self, record: Record, old: Option<Record>, original: Option<&Record>) -> MergeResult {
-        let position = crate::trie::Record::hash(&record);
+        let position = crate::collections::trie::Record::hash(&record);
         let (held, bytes) = (old.as_ref().map(Record::bytes), record.bytes());
         let old_digest = old.as_ref().map(|old| self.dropped.release(old));
         self.dropped.remove(record.key());

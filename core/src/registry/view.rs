@@ -6,8 +6,8 @@ pub use self::catalog_status::CatalogStatus;
 use super::properties::{self, PropertyIndex};
 use super::record::{Key, Kind, LentKey, Record};
 use super::service::Text;
-use crate::trie::Trie;
-use crate::view::View;
+use crate::collections::trie::Trie;
+use crate::interface::view::View;
 
 /// An immutable snapshot of the records in a node's registry. Cloning takes constant time.
 #[derive(Clone, Debug, Default)]

@@ -11,9 +11,9 @@ use super::frames::{FrameBody, PART};
 use super::open::{OpenRequest, Stage};
 use super::{RequestError, RequestEvent, emit};
 use crate::context::Context;
+use crate::interface::time::Time;
 use crate::rng::Rng;
 use crate::swim::Swim;
-use crate::time::Time;
 
 /// Maximum unread parts in flight in each direction.
 const WINDOW: usize = 16;

@@ -20,7 +20,7 @@
 
 use alloc::vec::Vec;
 
-use crate::error::Malformed;
+use crate::interface::error::Malformed;
 use crate::wire::msgpack::{Dialect, Reader, Writer};
 
 /// Bytes of a part.

@@ -37,8 +37,8 @@ use thiserror::Error;
 pub(crate) use self::frames::is_request;
 pub(crate) use self::state::Requests;
 use crate::context::Context;
-use crate::input::StreamId;
-use crate::output::Output;
+use crate::interface::input::StreamId;
+use crate::interface::output::Output;
 
 /// Maximum size of a request body in bytes (1.5 MiB).
 pub const REQUEST_MAX: usize = 1536 << 10;

@@ -10,15 +10,15 @@ use super::channel::Windows;
 use super::frames::{Frame, FrameBody, PART};
 use super::{REQUEST_TIME_MAX, RequestId, SILENCE_MAX};
 use crate::context::Context;
-use crate::error::Refusal;
-use crate::input::StreamId;
-use crate::output::StreamAction;
+use crate::context::timers::Key;
+use crate::interface::error::Refusal;
+use crate::interface::input::StreamId;
+use crate::interface::output::StreamAction;
+use crate::interface::time::Time;
 use crate::registry::service::Text;
 use crate::rng::Rng;
 use crate::swim::Swim;
 use crate::swim::packets::new_nonce;
-use crate::time::Time;
-use crate::timers::Key;
 use crate::wire::frame;
 
 #[derive(Clone, Debug)]

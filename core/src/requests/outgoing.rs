@@ -9,14 +9,14 @@ use super::frames::FrameBody;
 use super::open::{OpenRequest, Stage};
 use super::state::Requests;
 use super::{REQUEST_MAX, REQUEST_TIME_MAX, RequestError, RequestEvent, RequestId, SILENCE_MAX, emit};
-use crate::command::{Reply, Token};
+use crate::context::timers::Key;
 use crate::context::{Context, reply};
-use crate::input::StreamId;
+use crate::interface::command::{Reply, Token};
+use crate::interface::input::StreamId;
 use crate::registry::service::Text;
 use crate::swim::Swim;
 use crate::swim::table::member::{State, Status};
 use crate::swim::table::meta::has_room_for_marker;
-use crate::timers::Key;
 
 /// What the timeout of an outgoing request covers.
 pub(super) enum Deadline {

@@ -7,8 +7,8 @@ use super::SILENCE_MAX;
 use super::open::Stage;
 use super::state::Requests;
 use crate::context::Context;
+use crate::context::timers::Key;
 use crate::swim::Swim;
-use crate::timers::Key;
 
 const OPENING_MAX: usize = 32;
 

@@ -11,10 +11,10 @@ use super::REQUEST_TIME_MAX;
 use super::open::Stage;
 use super::state::Requests;
 use crate::context::Context;
-use crate::input::StreamId;
+use crate::context::timers::Key;
+use crate::interface::input::StreamId;
 use crate::registry::service::Text;
 use crate::swim::Swim;
-use crate::timers::Key;
 
 /// How long a client keeps an idle stream. The server keeps it twice as long, so that no request meets a closed stream.
 const LINGER: Duration = Duration::from_secs(3);

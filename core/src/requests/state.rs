@@ -12,17 +12,17 @@ use super::open::{OpenRequest, Stage};
 use super::outgoing::Deadline;
 use super::waiting::WaitingRequests;
 use super::{REQUEST_MAX, REQUEST_TIME_MAX, RequestCommand, RequestError, RequestEvent, emit};
-use crate::command::{CommandError, Reply, Token};
 use crate::config::Config;
+use crate::context::timers::Key;
 use crate::context::{Context, reply};
-use crate::error::Refusal;
-use crate::holdings::ResourceUsage;
-use crate::input::StreamId;
+use crate::interface::command::{CommandError, Reply, Token};
+use crate::interface::error::Refusal;
+use crate::interface::holdings::ResourceUsage;
+use crate::interface::input::StreamId;
 use crate::registry::service::Text;
 use crate::rng::{Rng, Substream};
 use crate::swim::Swim;
 use crate::swim::joining::streams::Purpose;
-use crate::timers::Key;
 use crate::wire::message::malformed;
 
 /// Maximum unread parts of an answer in flight.

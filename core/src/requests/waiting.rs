@@ -11,11 +11,11 @@ use bytes::Bytes;
 
 use super::state::Requests;
 use super::{REQUEST_TIME_MAX, RequestError};
-use crate::command::{CommandError, Token};
+use crate::context::timers::Key;
 use crate::context::{Context, reply};
+use crate::interface::command::{CommandError, Token};
+use crate::interface::time::Time;
 use crate::swim::Swim;
-use crate::time::Time;
-use crate::timers::Key;
 
 /// Maximum number of waiting requests, as a multiple of `requests.open_max`.
 const WAITING_FACTOR: usize = 4;

@@ -14,33 +14,16 @@
 // | `push_pull.rs` | Serf's part of a push/pull |
 // | `usage.rs` | the size and limit of each table |
 
-#[doc(hidden)]
-#[deprecated(note = "use `tidings_core::{LamportClock, LamportTime}`")]
-pub mod clock {
-    pub use crate::lamport::{LamportClock, LamportTime};
-}
-#[doc(hidden)]
-#[deprecated(note = "use `tidings_core::swim::tags`")]
-pub mod tags {
-    pub use crate::swim::table::tags::{Iter, Tags};
-}
-
 pub(crate) mod coordinates;
 pub(crate) mod events;
-mod members;
+pub(crate) mod members;
 mod push_pull;
-mod queries;
+pub(crate) mod queries;
 pub(crate) mod restart;
 mod usage;
 
-pub use self::coordinates::{coordinate, vivaldi};
-#[doc(hidden)]
-pub use self::events::dedup;
-pub use self::events::{coalesce, delivered as told};
 pub(crate) use self::members::departures;
-pub use self::members::intent;
-pub use self::queries::{filter, keys};
-pub use self::restart::{restore, snapshot};
+pub use crate::released::serf::*;
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -49,12 +32,14 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
-use crate::command::{CommandError, Reply, Token};
 use crate::config::Config;
 pub(crate) use crate::context::reply;
+use crate::context::timers::{Key, Tick};
 use crate::context::{Context, release_if_empty};
-use crate::event::QueryId;
-use crate::lamport::{LamportClock, LamportTime};
+use crate::interface::command::{CommandError, Reply, Token};
+use crate::interface::event::QueryId;
+use crate::interface::lamport::{LamportClock, LamportTime};
+use crate::interface::time::Time;
 use crate::serf::events::coalesce::MemberCoalescer;
 use crate::serf::events::dedup::{EventBuffer, QueryBuffer};
 use crate::serf::events::delivery::EventDelivery;
@@ -69,8 +54,6 @@ use crate::serf::restart::snapshot::Snapshot;
 use crate::swim::Swim;
 use crate::swim::spreading::gossip::{Class, Waiter};
 use crate::swim::table::members::Members;
-use crate::time::Time;
-use crate::timers::{Key, Tick};
 use crate::wire::message::MessageType;
 
 /// The three clocks of the cluster as this node has witnessed them.
@@ -281,7 +264,7 @@ impl Serf {
             let dropped = swim.gossip.prune(cx, class, depth_max);
             swim.count_dropped(cx, dropped);
             if depth >= cx.config.queues.depth_warning {
-                cx.event(crate::event::Event::QueueWarning { queue, depth, dropped });
+                cx.event(crate::interface::event::Event::QueueWarning { queue, depth, dropped });
             }
         }
     }

@@ -8,13 +8,13 @@ use alloc::vec::Vec;
 use core::iter;
 
 use crate::context::Context;
-use crate::lamport::LamportTime;
+use crate::interface::lamport::LamportTime;
+use crate::interface::time::Time;
 use crate::serf::events::dedup::EVENTS_PER_TIME_MAX;
 use crate::serf::{Serf, user_message};
 use crate::swim::Swim;
 use crate::swim::spreading::gossip::Class;
 use crate::swim::table::member::{Member, Status};
-use crate::time::Time;
 use crate::wire::serf_message::{Join, Leave, PushPull, UserEvent, encode_push_pull};
 
 impl Serf {

@@ -1,13 +1,13 @@
 //! The size and limit of each table of the Serf layer.
 
 use crate::config::Config;
-use crate::holdings::ResourceUsage;
+use crate::interface::holdings::ResourceUsage;
+use crate::interface::time::Time;
 use crate::serf::Serf;
 use crate::serf::events::delivery::EventDelivery;
 use crate::serf::members::non_members::PRUNED_MAX;
 use crate::serf::members::removal::REMOVALS_MAX;
 use crate::serf::queries::large_messages::LargeMessages;
-use crate::time::Time;
 
 impl Serf {
     pub(crate) fn oldest_intent(&self) -> Option<Time> {

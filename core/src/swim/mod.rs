@@ -23,8 +23,7 @@ pub(crate) mod packets;
 pub(crate) mod spreading;
 pub(crate) mod table;
 mod usage;
-pub use crate::swim::table::member;
-pub use crate::swim::table::tags;
+pub use crate::released::swim::*;
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -36,12 +35,15 @@ use core::time::Duration;
 use bytes::Bytes;
 use smallvec::SmallVec;
 
+use crate::collections::trie::Record as _;
 use crate::config::Config;
 use crate::context::Context;
-use crate::error::ConfigError;
-use crate::event::Event;
-use crate::input::StreamId;
-use crate::lamport::LamportTime;
+use crate::context::timers::Tick;
+use crate::interface::error::ConfigError;
+use crate::interface::event::Event;
+use crate::interface::input::StreamId;
+use crate::interface::lamport::LamportTime;
+use crate::interface::time::Time;
 use crate::swim::claims::address_conflict::AddressConflicts;
 use crate::swim::claims::own_failures::OwnFailures;
 use crate::swim::claims::own_name::OwnName;
@@ -64,9 +66,6 @@ use crate::swim::table::member::{Identity, Incarnation, Member, State, Status, V
 use crate::swim::table::members::{Members, Name, ProbeOrder};
 use crate::swim::table::meta::encode_meta;
 use crate::swim::table::tags::Tags;
-use crate::time::Time;
-use crate::timers::Tick;
-use crate::trie::Record as _;
 use crate::wire::limits::{COMPOUND_PART_OVERHEAD, CRC_OVERHEAD};
 use crate::wire::member::CRC_SINCE;
 

@@ -8,10 +8,10 @@ use core::net::SocketAddr;
 
 use bytes::{Bytes, BytesMut};
 
-use crate::command::{CommandError, Encryption, Reply};
 use crate::config::Config;
 use crate::context::Context;
-use crate::error::ConfigError;
+use crate::interface::command::{CommandError, Encryption, Reply};
+use crate::interface::error::ConfigError;
 use crate::rng::Rng;
 use crate::swim::claims::refutations::PendingRefutations;
 use crate::swim::encrypting_peers::EncryptingPeers;

@@ -1,7 +1,7 @@
 //! The size and limit of each table of the membership layer.
 
 use crate::config::Config;
-use crate::holdings::ResourceUsage;
+use crate::interface::holdings::ResourceUsage;
 use crate::swim::Swim;
 use crate::swim::claims::address_conflict::CONFLICTS_MAX;
 use crate::swim::detection::confirmation::QUEUED_MAX;

@@ -1,8 +1,8 @@
 //! A node's usage of the resources that peers can grow.
 
-use crate::holdings::ResourceUsage;
+use crate::interface::holdings::ResourceUsage;
+use crate::interface::time::Time;
 use crate::node::Node;
-use crate::time::Time;
 
 impl Node {
     /// Returns the current usage and the limit of each of the node's tables, queues and buffers. This is cheap to call.

@@ -7,17 +7,17 @@ use alloc::vec::Vec;
 use core::mem::swap;
 use core::ptr::from_ref;
 
+use crate::collections::trie::Pool;
 use crate::config::Config;
-use crate::error::Misuse;
-use crate::input::Input;
+use crate::interface::error::Misuse;
+use crate::interface::input::Input;
+use crate::interface::output::Output;
+use crate::interface::time::Time;
 use crate::node::Node;
-use crate::output::Output;
+use crate::node::state_cache::StateCache;
 use crate::registry::record::Record;
-use crate::state_cache::StateCache;
 use crate::swim::packets::Scratch;
 use crate::swim::table::members::Lent;
-use crate::time::Time;
-use crate::trie::Pool;
 
 /// Distinct configurations that are cached. The oldest is evicted.
 const SETTINGS_MAX: usize = 8;
@@ -181,8 +181,8 @@ mod tests {
     use std::format;
 
     use super::*;
-    use crate::command::{Command, Encryption, Token};
-    use crate::time::Time;
+    use crate::interface::command::{Command, Encryption, Token};
+    use crate::interface::time::Time;
 
     fn node(i: u8, edit: impl FnOnce(&mut Config)) -> Node {
         let mut config = Config::lan(format!("n{i}"), SocketAddr::from(([10, 0, 0, i], 7946)));

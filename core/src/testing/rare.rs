@@ -5,7 +5,7 @@
 //! own stream of the RNG seed: disabling one affects neither the others nor the node's own draws.
 
 #[cfg(debug_assertions)]
-use crate::hash;
+use crate::collections::hash;
 
 named! {
     /// A rare branch that a node may take.

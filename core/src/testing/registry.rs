@@ -3,12 +3,12 @@
 //! Each node registers its own records without gossiping them. The union of all records is then handed to each
 //! node, which shares the memory among them.
 
+use crate::collections::trie::Trie;
+use crate::interface::output::{Output, Persist};
 use crate::node::Node;
-use crate::output::{Output, Persist};
 use crate::registry::RegistryView;
 use crate::registry::command::{RegistryCommand, RegistryError};
 use crate::registry::record::Record;
-use crate::trie::Trie;
 
 impl RegistryView {
     /// Merges several registry views into one, keeping the newest version of each record. The views must come from
@@ -90,9 +90,9 @@ mod tests {
 
     use super::*;
     use crate::config::Config;
+    use crate::interface::time::Time;
+    use crate::interface::view::View;
     use crate::registry::service::Service;
-    use crate::time::Time;
-    use crate::view::View;
 
     #[test]
     fn all_know_what_each_registered_and_have_nothing_to_gossip() {

@@ -6,16 +6,16 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::config::Config;
-use crate::error::ConfigError;
-use crate::lamport::LamportTime;
+use crate::context::timers::Key;
+use crate::interface::error::ConfigError;
+use crate::interface::lamport::LamportTime;
+use crate::interface::time::Time;
+use crate::interface::view::View;
 use crate::node::Node;
 use crate::serf::restart::restore::Restored;
 use crate::swim::table::member::{Identity, Member, State, Status, Versions};
 use crate::swim::table::members::Members;
 use crate::swim::table::meta::encode_meta;
-use crate::time::Time;
-use crate::timers::Key;
-use crate::view::View;
 
 /// The Lamport time of all joins.
 const JOINED: LamportTime = LamportTime(1);
@@ -101,7 +101,7 @@ mod tests {
     use std::vec::Vec;
 
     use super::*;
-    use crate::trie::Record as _;
+    use crate::collections::trie::Record as _;
 
     fn configs(n: u8) -> Vec<Config> {
         let make = |i| {

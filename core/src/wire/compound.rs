@@ -8,7 +8,7 @@ use bytes::BufMut;
 
 use super::limits::{COMPOUND_OVERHEAD, COMPOUND_PART_MAX, COMPOUND_PART_OVERHEAD, COMPOUND_PARTS_MAX};
 use super::message::MessageType;
-use crate::error::Malformed;
+use crate::interface::error::Malformed;
 
 /// The parts of a compound message whose body (behind the type byte) is given.
 ///

@@ -7,7 +7,7 @@ use bytes::BufMut;
 use super::lzw;
 use super::message::MessageType;
 use super::msgpack::{Reader, Writer};
-use crate::error::Malformed;
+use crate::interface::error::Malformed;
 
 /// The only algorithm there is.
 const LZW: u64 = 0;

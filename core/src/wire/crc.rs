@@ -6,7 +6,7 @@
 use bytes::BufMut;
 
 use super::message::MessageType;
-use crate::error::Refusal;
+use crate::interface::error::Refusal;
 
 /// Appends the header for `rest`, which is to follow it.
 pub fn encode(rest: &[u8], out: &mut impl BufMut) {

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use bytes::BufMut;
 
-use crate::error::Malformed;
+use crate::interface::error::Malformed;
 use crate::wire::message::MessageType;
 
 /// The first byte of these messages, behind that of user data: a type that Serf does not have.

@@ -20,7 +20,7 @@ use super::message::{Ack, ErrorMessage, MessageType, Ping, PushNode, PushPullHea
 use super::msgpack::{Reader, Writer};
 use super::{compress, label, seal};
 use crate::config::Config;
-use crate::error::{Malformed, Refusal};
+use crate::interface::error::{Malformed, Refusal};
 
 /// Bytes of the type and the length before a message of a registry stream.
 const REGISTRY_HEADER_MAX: usize = 6;

@@ -5,7 +5,7 @@ use bytes::BufMut;
 use super::limits::LABEL_MAX;
 use super::message::MessageType;
 use crate::config::Security;
-use crate::error::Refusal;
+use crate::interface::error::Refusal;
 
 /// Appends the header; an empty label has none.
 ///

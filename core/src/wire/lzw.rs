@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 use bytes::BufMut;
 
-use crate::error::Malformed;
+use crate::interface::error::Malformed;
 
 const CLEAR: u32 = 256;
 const END: u32 = 257;

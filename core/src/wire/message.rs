@@ -20,7 +20,7 @@ pub use stream::{ErrorMessage, PushNode, PushPullHeader, UserHeader};
 
 use super::limits::{META_MAX, NAME_MAX};
 use super::msgpack::{Reader, Writer};
-use crate::error::{Malformed, Refusal};
+use crate::interface::error::{Malformed, Refusal};
 use crate::wire::member::Versions;
 
 /// The first byte of every plain message.

@@ -20,7 +20,7 @@ pub use reader::Reader;
 pub use scanner::Scanner;
 pub use writer::{Dialect, Writer};
 
-use crate::error::Malformed;
+use crate::interface::error::Malformed;
 
 /// The type and size in a value's first bytes.
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -13,7 +13,7 @@ use super::limits::{COMPOUND_PARTS_MAX, CRC_OVERHEAD, NESTING_MAX, SCRATCH_KEEP,
 use super::message::{MessageType, malformed};
 use super::{compound, compress, crc, label, seal};
 use crate::config::{Config, Packet};
-use crate::error::{Malformed, Refusal};
+use crate::interface::error::{Malformed, Refusal};
 
 /// Removes label, encryption and checksum from a datagram. The message inside borrows from the
 /// datagram, or from `plain` if it was encrypted.

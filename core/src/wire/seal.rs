@@ -12,7 +12,7 @@ use bytes::BufMut;
 use super::keyring::{Keyring, NONCE, TAG};
 use super::limits::{LABEL_MAX, SEAL_OVERHEAD, SEAL_V0_OVERHEAD_MAX, STREAM_SEAL_HEADER};
 use super::message::MessageType;
-use crate::error::Refusal;
+use crate::interface::error::Refusal;
 
 /// Bytes of an AES block: version 0 pads to a multiple of it.
 const BLOCK: usize = 16;

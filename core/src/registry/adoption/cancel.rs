@@ -12,7 +12,7 @@
 use alloc::format;
 
 use crate::context::Context;
-use crate::lamport::LamportTime;
+use crate::interface::lamport::LamportTime;
 use crate::registry::orphans::{ORPHAN_TIMEOUT, Orphans};
 use crate::registry::record::{Key, Kind, Record, Update};
 use crate::registry::service::Text;

@@ -2,9 +2,9 @@
 
 use alloc::vec::Vec;
 
+use crate::collections::trie::Trie;
 use crate::registry::record::Record;
 use crate::registry::table::{FULL_KEY, Originals, Table};
-use crate::trie::Trie;
 
 /// The records that a node held when a session began, less those that the other side cannot have.
 #[derive(Clone, Debug, Default)]

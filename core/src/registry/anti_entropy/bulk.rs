@@ -10,7 +10,7 @@ use core::time::Duration;
 use super::frames::Frame;
 use super::sync::{SOON, plan_sync_after, send};
 use crate::context::Context;
-use crate::input::StreamId;
+use crate::interface::input::StreamId;
 use crate::registry::state::Registry;
 use crate::registry::sync_session::SyncSession;
 use crate::swim::Swim;

@@ -7,7 +7,9 @@ use alloc::collections::{BTreeMap, VecDeque};
 use core::time::Duration;
 
 use crate::context::Context;
-use crate::input::StreamId;
+use crate::context::timers::Key;
+use crate::interface::input::StreamId;
+use crate::interface::time::Time;
 use crate::registry::gossip::messages;
 use crate::registry::service::Text;
 use crate::registry::state::Registry;
@@ -15,8 +17,6 @@ use crate::registry::sync_session::SyncSession;
 use crate::registry::table::{SHARED_KEY, SYMBOLS_CACHED};
 use crate::swim::Swim;
 use crate::swim::joining::streams::Purpose;
-use crate::time::Time;
-use crate::timers::Key;
 
 /// Maximum number of peers that wait for a session. The latest are kept, because they have the earlier changes too.
 pub(in crate::registry) const PEERS_MAX: usize = 3;

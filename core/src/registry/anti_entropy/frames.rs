@@ -24,7 +24,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use crate::error::Malformed;
+use crate::interface::error::Malformed;
 use crate::registry::interner::Interner;
 use crate::registry::record::Update;
 use crate::wire::msgpack::Reader;

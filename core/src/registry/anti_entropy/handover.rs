@@ -11,7 +11,9 @@ use core::net::SocketAddr;
 
 use super::receipt::Receipt;
 use crate::context::Context;
-use crate::input::StreamId;
+use crate::context::timers::Key;
+use crate::interface::input::StreamId;
+use crate::interface::time::Time;
 use crate::registry::record::Stamp;
 use crate::registry::state::Registry;
 use crate::registry::sync_session::SyncSession;
@@ -20,8 +22,6 @@ use crate::serf::LeaveOutcome;
 use crate::swim::Swim;
 use crate::swim::joining::streams::Purpose;
 use crate::swim::table::member::{Member, Status};
-use crate::time::Time;
-use crate::timers::Key;
 
 /// Number of peers that get the records at once, so that a dead one causes no delay. One confirmation is enough.
 /// A peer that has not responded by the next tick does not count, although its session stays open.

@@ -14,10 +14,12 @@ use bytes::BytesMut;
 use super::bulk::PUSH_DELAY;
 use super::fallback::PEERS_MAX;
 use super::frames::Frame;
+use crate::collections::trie::Record as _;
 use crate::context::Context;
-use crate::event::Event;
-use crate::input::StreamId;
-use crate::output::StreamAction;
+use crate::context::timers::{Key, Tick};
+use crate::interface::event::Event;
+use crate::interface::input::StreamId;
+use crate::interface::output::StreamAction;
 use crate::registry::service::Text;
 use crate::registry::state::{AbsentRecords, Registry, Sync};
 use crate::registry::sync_session::SyncSession;
@@ -25,8 +27,6 @@ use crate::registry::table::{FULL_KEY, SHARED_KEY};
 use crate::swim::Swim;
 use crate::swim::joining::streams::Purpose;
 use crate::swim::packets::new_nonce;
-use crate::timers::{Key, Tick};
-use crate::trie::Record as _;
 use crate::wire::frame;
 
 /// Maximum concurrent sessions that peers have opened; more are refused.

@@ -6,8 +6,8 @@ use core::net::IpAddr;
 
 use super::index::{Sorted, set};
 use super::{Catalog, Instance, Node};
-use crate::btree::Set;
-use crate::hash;
+use crate::collections::btree::Set;
+use crate::collections::hash;
 use crate::registry::check::Health;
 use crate::registry::record::{Entry, Record};
 use crate::registry::service::{Service, Text};

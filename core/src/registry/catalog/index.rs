@@ -5,7 +5,7 @@ use core::borrow::Borrow;
 use core::cmp::Ordering;
 
 use super::CatalogEntry;
-use crate::btree::Set;
+use crate::collections::btree::Set;
 use crate::registry::record::{Body, Entry, Key, Kind};
 
 /// The sort key of a record: the names of its node, its instance and its check. The node's name is empty in an

@@ -8,14 +8,14 @@ use smallvec::SmallVec;
 
 use super::index::{HasSortKey, Sorted, set, within};
 use super::{Catalog, CatalogEntry, Claim, Node, ServiceIndex, lower};
-use crate::btree::{Map, Set};
-use crate::lamport::LamportTime;
+use crate::collections::btree::{Map, Set};
+use crate::collections::trie::Trie;
+use crate::interface::lamport::LamportTime;
+use crate::interface::view::View;
 use crate::registry::orphans::NOBODY;
 use crate::registry::record::{Body, Key, Kind, Record};
 use crate::registry::service::Text;
 use crate::swim::table::member::{Member, Status};
-use crate::trie::Trie;
-use crate::view::View;
 
 /// The changes made by one call to [`Catalog::update`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

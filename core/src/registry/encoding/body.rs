@@ -7,14 +7,14 @@ use core::time::Duration;
 use bytes::BufMut;
 
 use super::{ID_MAX, short};
-use crate::error::Malformed;
-use crate::lamport::LamportTime;
+use crate::interface::error::Malformed;
+use crate::interface::lamport::LamportTime;
+use crate::interface::time::nanos;
 use crate::registry::check::{Check, Definition, Health};
 use crate::registry::interner::Interner;
 use crate::registry::node::NodeInfo;
 use crate::registry::record::{Body, Kind};
 use crate::registry::service::{Address, Meta, Service, Text, Weights};
-use crate::time::nanos;
 use crate::wire::msgpack::{Reader, Writer};
 
 pub(super) fn write_body<B: BufMut>(w: &mut Writer<'_, B>, body: &Body) {

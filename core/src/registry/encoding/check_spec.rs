@@ -8,11 +8,11 @@ use core::time::Duration;
 
 use bytes::BufMut;
 
-use crate::error::Malformed;
+use crate::interface::error::Malformed;
+use crate::interface::time::nanos;
 use crate::registry::check::{Action, CheckSpec, Probe};
 use crate::registry::interner::Interner;
 use crate::registry::service::Text;
-use crate::time::nanos;
 use crate::wire::msgpack::{Dialect, Reader, Writer};
 
 pub(in crate::registry) fn write_spec(out: &mut Vec<u8>, spec: &CheckSpec) {

@@ -11,12 +11,12 @@ use core::time::Duration;
 
 use super::messages::{self, BATCH, HEADER_LEN, SUBMISSION, UPDATES};
 use crate::context::Context;
+use crate::context::timers::Key as Timer;
+use crate::interface::time::Time;
 use crate::registry::record::{Key, Kind, Update};
 use crate::registry::state::Registry;
 use crate::swim::Swim;
 use crate::swim::spreading::rings::{Tree, id_of_message};
-use crate::time::Time;
-use crate::timers::Key as Timer;
 
 /// Batching starts after this many changes, each within [`PAUSE`] of the last. Those of one round count as one.
 const STREAK_MIN: u8 = 8;

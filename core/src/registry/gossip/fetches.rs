@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use smallvec::SmallVec;
 
 use super::messages::Notice;
-use crate::input::StreamId;
+use crate::interface::input::StreamId;
 use crate::registry::record::{Key, Stamp, Update};
 use crate::registry::service::Text;
 

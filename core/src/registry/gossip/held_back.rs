@@ -4,9 +4,9 @@ use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use crate::interface::time::Time;
 use crate::registry::record::Update;
 use crate::registry::service::Text;
-use crate::time::Time;
 
 /// How long an update is held back: gossip about its owner is under way for no longer.
 const HOLD_FOR: Duration = Duration::from_secs(10);

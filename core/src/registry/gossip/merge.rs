@@ -3,8 +3,8 @@
 use core::time::Duration;
 
 use crate::context::Context;
-use crate::event::Event;
-use crate::lamport::LamportTime;
+use crate::interface::event::Event;
+use crate::interface::lamport::LamportTime;
 use crate::registry::record::{Kind, Record, Update};
 use crate::registry::service::Text;
 use crate::registry::state::Registry;
@@ -73,10 +73,10 @@ mod tests {
 
     use super::*;
     use crate::config::Config;
+    use crate::interface::time::Time;
     use crate::registry::command::RegistryCommand;
     use crate::registry::record::Body;
     use crate::registry::service::Service;
-    use crate::time::Time;
 
     #[test]
     fn the_owner_restores_what_a_duplicate_has_voided_at_a_peer() {

@@ -17,8 +17,8 @@
 use alloc::vec::Vec;
 
 use super::status;
-use crate::error::Malformed;
-use crate::hash;
+use crate::collections::hash;
+use crate::interface::error::Malformed;
 use crate::registry::encoding::{Front, RECORD_MAX};
 use crate::registry::interner::Interner;
 use crate::registry::record::{Key, Record, Stamp, Update};
@@ -152,10 +152,10 @@ mod tests {
     use quickcheck_macros::quickcheck;
 
     use super::*;
+    use crate::interface::time::Time;
     use crate::registry::record::{Body, Kind};
     use crate::registry::service::Service;
     use crate::registry::table::Limits;
-    use crate::time::Time;
 
     fn key(id: &str) -> Key {
         Key { owner: "n1".into(), node: "n1".into(), kind: Kind::Service, id: id.into() }

@@ -8,14 +8,14 @@ use alloc::vec::Vec;
 use super::fetches::TO_FETCH_MAX;
 use super::messages::Notice;
 use crate::context::Context;
+use crate::context::timers::Key as Timer;
+use crate::interface::time::Time;
 use crate::registry::anti_entropy::fallback::{PEERS_MAX, gap};
 use crate::registry::record::{Key, Kind, Record, Stamp, Update};
 use crate::registry::service::Text;
 use crate::registry::state::Registry;
 use crate::registry::table::MergeResult;
 use crate::swim::Swim;
-use crate::time::Time;
-use crate::timers::Key as Timer;
 
 /// The wait before each attempt, in [gaps](gap). After the last one, the record is left to the periodic comparisons.
 const WAITS: [u32; 4] = [2, 3, 6, 12];

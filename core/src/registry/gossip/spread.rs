@@ -10,10 +10,12 @@ use smallvec::SmallVec;
 use super::batches::is_batchable;
 use super::messages::{self, BATCH, Item, Notice, SUBMISSION, UPDATES};
 use super::status;
+use crate::collections::trie::Record as _;
 use crate::context::Context;
-use crate::error::Refusal;
-use crate::event::Event;
-use crate::input::StreamId;
+use crate::interface::error::Refusal;
+use crate::interface::event::Event;
+use crate::interface::input::StreamId;
+use crate::interface::trace::Decision;
 use crate::registry::anti_entropy::sync::plan_sync;
 use crate::registry::check::Health;
 use crate::registry::record::{Key, Kind, Record, Update};
@@ -26,8 +28,6 @@ use crate::swim::joining::streams::Purpose;
 use crate::swim::spreading::broadcast::ChangeSource;
 use crate::swim::spreading::rings::id_of_message;
 use crate::swim::table::member::Status;
-use crate::trace::Decision;
-use crate::trie::Record as _;
 use crate::wire::message::malformed;
 
 /// Maximum records of a session that are gossiped on. The rest spread by further sessions.

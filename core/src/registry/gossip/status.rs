@@ -5,8 +5,8 @@
 
 use alloc::vec::Vec;
 
-use crate::error::Malformed;
-use crate::hash;
+use crate::collections::hash;
+use crate::interface::error::Malformed;
 use crate::registry::check::{Check, Health};
 use crate::registry::encoding::RECORD_MAX;
 use crate::registry::interner::Interner;

@@ -13,14 +13,14 @@ use super::LocalRecords;
 use super::checks::Tracked;
 use super::register::check_of;
 use crate::context::Context;
-use crate::input::CheckId;
+use crate::context::timers::Key;
+use crate::interface::input::CheckId;
 use crate::registry::check::{Check, CheckSpec, Health, Probe};
 use crate::registry::check_state::{CheckState, Due};
 use crate::registry::command::RegistryError;
 use crate::registry::record::{Body, Kind, Record};
 use crate::registry::service::Text;
 use crate::registry::table::Table;
-use crate::timers::Key;
 
 /// A check of which nothing is known yet is probed within this time,
 const FIRST_PROBE: Duration = Duration::from_secs(1);

@@ -4,11 +4,11 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use core::time::Duration;
 
-use crate::input::CheckId;
+use crate::interface::input::CheckId;
+use crate::interface::time::Time;
 use crate::registry::check::{CheckSpec, Health};
 use crate::registry::check_state::CheckState;
 use crate::registry::service::Text;
-use crate::time::Time;
 
 /// A health check registered on this node, with its full definition and latest result.
 #[derive(Clone, Copy, Debug)]

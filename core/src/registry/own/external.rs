@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use super::LocalRecords;
 use crate::context::Context;
-use crate::lamport::LamportTime;
+use crate::interface::lamport::LamportTime;
 use crate::registry::check::{Check, Health};
 use crate::registry::command::{Erase, Erased, RegistryError, Write};
 use crate::registry::encoding::RECORD_MAX;

@@ -12,11 +12,11 @@ use core::time::Duration;
 
 use super::{LocalRecords, Recovered};
 use crate::context::Context;
+use crate::context::timers::Key;
 use crate::registry::check::{CheckSpec, Health, Probe};
 use crate::registry::record::Kind;
 use crate::registry::service::Text;
 use crate::registry::table::Table;
-use crate::timers::Key;
 
 /// Maximum age of the last heartbeat for which saved results are trusted.
 const DOWNTIME_MAX: Duration = Duration::from_secs(10);

@@ -4,7 +4,7 @@ use alloc::sync::Arc;
 use core::cmp::Ordering;
 
 use super::value_of;
-use crate::btree::{Map, Set};
+use crate::collections::btree::{Map, Set};
 use crate::registry::record::{Entry, Record};
 use crate::registry::service::Text;
 

@@ -7,9 +7,9 @@ use alloc::collections::{BTreeSet, VecDeque};
 use core::time::Duration;
 
 use crate::context::Context;
-use crate::output::Output;
+use crate::interface::output::Output;
+use crate::interface::time::Time;
 use crate::registry::service::Text;
-use crate::time::Time;
 
 /// A write reads the wall clock unless the last reading is more recent than this.
 const READ_INTERVAL: Duration = Duration::from_secs(10);

@@ -10,6 +10,8 @@ use core::time::Duration;
 
 use super::{record_key, value};
 use crate::context::Context;
+use crate::context::timers;
+use crate::interface::trace::Decision;
 use crate::registry::command::RegistryError;
 use crate::registry::gossip::messages;
 use crate::registry::record::{Body, Key, Record, Update};
@@ -17,8 +19,6 @@ use crate::registry::service::{Service, Text};
 use crate::registry::state::Registry;
 use crate::swim::Swim;
 use crate::swim::table::member::State;
-use crate::timers;
-use crate::trace::Decision;
 
 /// The name of the metadata that holds the TTL in milliseconds. It sorts after the value, where earlier releases
 /// ignore it.

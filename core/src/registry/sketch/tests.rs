@@ -7,7 +7,7 @@ use quickcheck_macros::quickcheck;
 
 use super::walk::Walk;
 use super::{Decoder, Difference, SYMBOL_BYTES, Sketch, SketchError, Symbol, check, keyed};
-use crate::hash::mix;
+use crate::collections::hash::mix;
 
 /// The bytes of the first symbols of a set.
 fn symbols(key: u64, items: &[u64], count: usize) -> Vec<u8> {
@@ -162,7 +162,7 @@ fn a_digest_falls_into_a_symbol_as_often_as_it_should() {
 fn symbols_are_the_same_on_every_machine() {
     let bytes = symbols(1, &digests(5, 1_000).collect::<Vec<_>>(), 1_024);
     assert_eq!(bytes[..SYMBOL_BYTES], [114, 120, 213, 67, 202, 153, 83, 48, 223, 107, 88]);
-    assert_eq!(crate::hash::bytes(0, &bytes), 11_070_434_538_303_849_532);
+    assert_eq!(crate::collections::hash::bytes(0, &bytes), 11_070_434_538_303_849_532);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Into which symbols a digest falls.
 
 use super::SYMBOLS_MAX;
-use crate::hash::mix;
+use crate::collections::hash::mix;
 
 /// Symbols of the first window. The next one has as many, each further one as many as all before.
 const FIRST_WINDOW: usize = 16;

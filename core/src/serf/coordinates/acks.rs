@@ -7,7 +7,7 @@ use core::net::SocketAddr;
 use core::time::Duration;
 
 use crate::context::Context;
-use crate::error::Refusal;
+use crate::interface::error::Refusal;
 use crate::serf::Serf;
 use crate::serf::coordinates::coordinate::{Coordinate, PAYLOAD};
 use crate::swim::detection::probe_state::RoundTrip;

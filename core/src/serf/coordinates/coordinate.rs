@@ -9,7 +9,7 @@ use core::time::Duration;
 use bytes::BufMut;
 use thiserror::Error;
 
-use crate::error::Malformed;
+use crate::interface::error::Malformed;
 use crate::wire::msgpack::Reader;
 
 /// Number of dimensions in a network coordinate. Coordinates with a different number are rejected.

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use hashbrown::HashTable;
 use smallvec::SmallVec;
 
-use crate::hash;
+use crate::collections::hash;
 use crate::serf::coordinates::coordinate::Coordinate;
 
 /// Round trips to a node whose median counts.

@@ -11,11 +11,11 @@ use alloc::vec::Vec;
 use smallvec::SmallVec;
 
 use crate::config::Coalesce;
-use crate::event::{MemberEvent, MemberEventKind, UserEvent};
-use crate::lamport::LamportTime;
+use crate::interface::event::{MemberEvent, MemberEventKind, UserEvent};
+use crate::interface::lamport::LamportTime;
+use crate::interface::time::Time;
 use crate::serf::events::reorder::cost;
 use crate::swim::table::member::{Identity, Member};
-use crate::time::Time;
 
 /// Bytes of user events held back at most; more close the window early.
 const USER_BYTES_MAX: usize = 1 << 20;

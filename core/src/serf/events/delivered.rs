@@ -5,8 +5,8 @@ use alloc::collections::BTreeSet;
 use alloc::string::String;
 use core::fmt::Write as _;
 
-use crate::hash;
-use crate::lamport::LamportTime;
+use crate::collections::hash;
+use crate::interface::lamport::LamportTime;
 
 /// Limit of individually recorded events. Beyond it the oldest time is dropped, and all events up to that time count as
 /// delivered.

@@ -8,17 +8,17 @@ use core::time::Duration;
 
 use crate::config::Config;
 use crate::context::Context;
-use crate::event::{Event, UserEvent};
-use crate::input::WriteId;
-use crate::lamport::LamportTime;
-use crate::output::{Output, Persist};
+use crate::context::timers::{Key, Tick};
+use crate::interface::event::{Event, UserEvent};
+use crate::interface::input::WriteId;
+use crate::interface::lamport::LamportTime;
+use crate::interface::output::{Output, Persist};
+use crate::interface::time::Time;
 use crate::serf::Serf;
 use crate::serf::events::coalesce::UserCoalescer;
 use crate::serf::events::delivered::{DeliveredEvents, EventId, fingerprint};
 use crate::serf::events::reorder::{self, ReorderBuffer};
 use crate::swim::Swim;
-use crate::time::Time;
-use crate::timers::{Key, Tick};
 
 /// Limit for events that wait for the disk; beyond it the oldest are delivered without waiting.
 const WAITING_BYTES_MAX: usize = 1 << 20;

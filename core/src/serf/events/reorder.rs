@@ -6,9 +6,9 @@ use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use crate::event::UserEvent;
-use crate::lamport::LamportTime;
-use crate::time::Time;
+use crate::interface::event::UserEvent;
+use crate::interface::lamport::LamportTime;
+use crate::interface::time::Time;
 
 /// Limit of bytes held back; beyond it the earliest events are delivered.
 pub(crate) const BYTES_MAX: usize = 1 << 20;

@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 
-use crate::command::CommandError;
 use crate::context::Context;
-use crate::event::UserEvent;
-use crate::lamport::LamportTime;
+use crate::interface::command::CommandError;
+use crate::interface::event::UserEvent;
+use crate::interface::lamport::LamportTime;
 use crate::serf::events::dedup::DedupResult;
 use crate::serf::{Serf, user_message};
 use crate::swim::Swim;

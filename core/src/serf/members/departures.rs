@@ -9,9 +9,10 @@
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
+use crate::collections::hash;
 use crate::config::Config;
 use crate::context::Context;
-use crate::hash;
+use crate::interface::time::Time;
 use crate::rng::Rng;
 use crate::serf::Serf;
 use crate::serf::members::intent::IntentKind;
@@ -21,7 +22,6 @@ use crate::swim::table::claim::AliveClaim;
 use crate::swim::table::member::{Member, State, Status};
 use crate::swim::table::members::Departed;
 use crate::swim::{Notice, Swim};
-use crate::time::Time;
 use crate::wire::message::PushNode;
 use crate::wire::serf_message::{Departure, Departures, Digests, Leave, Prune};
 

@@ -5,8 +5,8 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use core::time::Duration;
 
-use crate::lamport::LamportTime;
-use crate::time::Time;
+use crate::interface::lamport::LamportTime;
+use crate::interface::time::Time;
 
 /// Whether an [`Intent`] announces a join or a leave.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,14 +1,14 @@
 //! The announcements of a graceful leave: a leave intent, then SWIM's dead message. `node/leave.rs` decides when they may
 //! be sent (`core/docs/serf.md#leaving`).
 
-use crate::command::{CommandError, Reply, Token};
 use crate::context::Context;
+use crate::context::timers::{Key, Tick};
+use crate::interface::command::{CommandError, Reply, Token};
+use crate::interface::time::Time;
 use crate::serf::departures::shares_departures;
 use crate::serf::{LeaveOutcome, Leaving, Serf, Wait, reply, user_message};
 use crate::swim::Swim;
 use crate::swim::spreading::gossip::Class;
-use crate::time::Time;
-use crate::timers::{Key, Tick};
 use crate::wire::serf_message::Leave;
 
 impl Serf {

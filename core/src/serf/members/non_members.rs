@@ -12,14 +12,14 @@ use core::time::Duration;
 
 use crate::config::Config;
 use crate::context::Context;
-use crate::lamport::LamportTime;
+use crate::interface::lamport::LamportTime;
+use crate::interface::time::Time;
 use crate::serf::members::intent::{Intent, IntentKind, RecentIntents};
 use crate::serf::members::removal::Removal;
 use crate::serf::{Serf, user_message};
 use crate::swim::Swim;
 use crate::swim::table::member::{Member, State};
 use crate::swim::table::members::Name;
-use crate::time::Time;
 use crate::wire::serf_message::{Leave, Prune, PushPull};
 
 /// Limit of remembered pruned names, and of reaped ones; the oldest are evicted.

@@ -6,12 +6,12 @@ use core::time::Duration;
 
 use crate::config::Config;
 use crate::context::Context;
-use crate::event::Event;
+use crate::context::timers::Tick;
+use crate::interface::event::Event;
 use crate::serf::Serf;
 use crate::swim::Swim;
 use crate::swim::table::member::{Member, Status};
 use crate::swim::table::members::Departed;
-use crate::timers::Tick;
 
 /// Failed members that are contacted at once when the host has an address again.
 const RECONNECTS_MAX: usize = 3;

@@ -12,8 +12,11 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
-use crate::command::{CommandError, QueryParams, RemovalReport, Reply, Token};
+use crate::context::timers::Key;
 use crate::context::{Context, reply};
+use crate::interface::command::{CommandError, QueryParams, RemovalReport, Reply, Token};
+use crate::interface::time::Time;
+use crate::interface::trace::Cause;
 use crate::serf::queries::expected_replies::QUERIES_SINCE;
 use crate::serf::queries::internal::CONFLICT_QUERY;
 use crate::serf::queries::open_queries::QueryPurpose;
@@ -25,9 +28,6 @@ use crate::swim::spreading::gossip::{Class, Waiter};
 use crate::swim::spreading::retransmit_limit::decades;
 use crate::swim::table::member::{Member, State, Status};
 use crate::swim::table::members::Name;
-use crate::time::Time;
-use crate::timers::Key;
-use crate::trace::Cause;
 use crate::wire::serf_message::Leave;
 
 /// Limits of running removals, and of the commands that wait for one.

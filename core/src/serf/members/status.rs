@@ -6,16 +6,16 @@ use core::time::Duration;
 use smallvec::smallvec;
 
 use crate::context::Context;
-use crate::event::{Event, MemberEvent, MemberEventKind};
-use crate::lamport::LamportTime;
+use crate::context::timers::Tick;
+use crate::interface::event::{Event, MemberEvent, MemberEventKind};
+use crate::interface::lamport::LamportTime;
+use crate::interface::time::Time;
+use crate::interface::trace::Decision;
 use crate::serf::members::intent::{Intent, IntentKind};
 use crate::serf::{Serf, user_message};
 use crate::swim::spreading::gossip::Class;
 use crate::swim::table::member::{Member, State, Status};
 use crate::swim::{Notice, Swim};
-use crate::time::Time;
-use crate::timers::Tick;
-use crate::trace::Decision;
 use crate::wire::serf_message::{Join, Leave};
 
 /// A member that returns within this time after a failure counts as flapping.

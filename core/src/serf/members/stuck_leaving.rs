@@ -6,11 +6,11 @@
 //! which it refutes to all. A member that is leaving ignores it. Serf agents react in the same way.
 
 use crate::context::Context;
-use crate::lamport::LamportTime;
+use crate::context::timers::Key;
+use crate::interface::lamport::LamportTime;
 use crate::serf::{Serf, user_message};
 use crate::swim::Swim;
 use crate::swim::table::member::{Member, State, Status};
-use crate::timers::Key;
 use crate::wire::serf_message::Leave;
 
 impl Serf {

@@ -3,8 +3,8 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::command::{CommandError, Reply, Token};
 use crate::context::Context;
+use crate::interface::command::{CommandError, Reply, Token};
 use crate::serf::{Serf, Wait, reply};
 use crate::swim::Swim;
 use crate::wire::limits::META_MAX;

@@ -4,9 +4,9 @@
 //! The message is an ack whose ID has [`DECLINED`] set. Releases that do not know it find no such query, and drop it
 //! silently; a flag would make them count an ack. Serf agents would log a warning, so they are never sent one.
 
-use crate::command::{CommandError, Reply};
 use crate::context::Context;
-use crate::event::QueryId;
+use crate::interface::command::{CommandError, Reply};
+use crate::interface::event::QueryId;
 use crate::serf::Serf;
 use crate::serf::queries::open_queries::ReturnAddress;
 use crate::serf::queries::tidings_only::emulates_serf;

@@ -12,7 +12,7 @@ use core::time::Duration;
 use bytes::Bytes;
 
 use crate::context::Context;
-use crate::event::QueryId;
+use crate::interface::event::QueryId;
 use crate::serf::Serf;
 use crate::serf::queries::transfer::Transfer;
 use crate::swim::Swim;

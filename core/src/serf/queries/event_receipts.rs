@@ -12,9 +12,11 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
-use crate::command::{EventReceipts, QueryParams, Reply, Token};
+use crate::context::timers::Key;
 use crate::context::{Context, reply};
-use crate::lamport::LamportTime;
+use crate::interface::command::{EventReceipts, QueryParams, Reply, Token};
+use crate::interface::lamport::LamportTime;
+use crate::interface::time::Time;
 use crate::serf::events::delivered::{EventId, fingerprint};
 use crate::serf::queries::open_queries::{PING_QUERY, QueryPurpose, ReturnAddress};
 use crate::serf::queries::send::retry_filter;
@@ -25,8 +27,6 @@ use crate::swim::spreading::gossip::Waiter;
 use crate::swim::spreading::retransmit_limit::decades;
 use crate::swim::table::member::Status;
 use crate::swim::table::members::Name;
-use crate::time::Time;
-use crate::timers::Key;
 
 pub(crate) const QUERY: &str = "_serf_tidings-heard";
 

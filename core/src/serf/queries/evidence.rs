@@ -7,13 +7,16 @@ use core::cmp::Reverse;
 
 use bytes::Bytes;
 
-use crate::command::{QueryParams, Reply, Token};
+use crate::context::timers::Key;
+use crate::context::trouble_log::{self, ProbeOutcome};
 use crate::context::{Context, reply};
-use crate::error::Refusal;
-use crate::evidence::{
+use crate::interface::command::{QueryParams, Reply, Token};
+use crate::interface::error::Refusal;
+use crate::interface::evidence::{
     CatalogReport, Evidence, FullResource, KnownMember, MemberReport, Peer, Refused, Reporter, short_hash,
 };
-use crate::holdings::ResourceUsage;
+use crate::interface::holdings::ResourceUsage;
+use crate::interface::time::Time;
 use crate::serf::Serf;
 use crate::serf::queries::open_queries::{PendingQuery, QueryPurpose, ReturnAddress};
 use crate::serf::queries::tallies::Tally;
@@ -23,9 +26,6 @@ use crate::swim::detection::diagnostic_probe::{DiagnosticProbe, ROUNDS};
 use crate::swim::spreading::retransmit_limit::decades;
 use crate::swim::table::member::{Member, Status};
 use crate::swim::table::members::Name;
-use crate::time::Time;
-use crate::timers::Key;
-use crate::trouble_log::{self, ProbeOutcome};
 
 pub(crate) const QUERY: &str = "_serf_tidings-evidence";
 

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use regex::bytes::Regex;
 
-use crate::command::QueryParams;
+use crate::interface::command::QueryParams;
 use crate::serf::queries::filter;
 use crate::serf::queries::open_queries::PING_QUERY;
 use crate::swim::Swim;

@@ -7,7 +7,7 @@ use alloc::string::String;
 
 use regex::bytes::{Regex, RegexBuilder};
 
-use crate::error::Malformed;
+use crate::interface::error::Malformed;
 use crate::serf::queries::re2;
 use crate::swim::table::tags::Tags;
 use crate::wire::serf_message::Filter;

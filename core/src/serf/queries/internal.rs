@@ -12,11 +12,13 @@ use core::net::SocketAddr;
 
 use bytes::Bytes;
 
-use crate::command::{KeyCommand, QueryParams, Token};
+use crate::context::timers::Key;
 use crate::context::{Context, reply};
-use crate::error::Refusal;
-use crate::input::{PersistId, WriteId};
-use crate::output::{Output, Persist};
+use crate::interface::command::{KeyCommand, QueryParams, Token};
+use crate::interface::error::Refusal;
+use crate::interface::input::{PersistId, WriteId};
+use crate::interface::output::{Output, Persist};
+use crate::interface::trace::Decision;
 use crate::serf::Serf;
 use crate::serf::queries::keys::{KeyListing, KeyTally, NoKeyring};
 use crate::serf::queries::open_queries::{INTERNAL_PREFIX, PING_QUERY, QueryPurpose, ReturnAddress};
@@ -24,8 +26,6 @@ use crate::serf::queries::tallies::{KeyVote, NameVote};
 use crate::serf::queries::{event_receipts, evidence, large_messages};
 use crate::swim::Swim;
 use crate::swim::table::member::{Member, Status};
-use crate::timers::Key;
-use crate::trace::Decision;
 use crate::wire::serf_message::{self as serf, Pairs};
 
 pub(crate) const CONFLICT_QUERY: &str = "_serf_conflict";

@@ -14,7 +14,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use thiserror::Error;
 
-use crate::command::KeyReport;
+use crate::interface::command::KeyReport;
 
 /// Bytes the shortest key takes in a listing: 16 bytes in base64, and the head of the text.
 const LISTED_KEY_MIN: usize = 25;

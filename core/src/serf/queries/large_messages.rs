@@ -13,12 +13,14 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
+use crate::collections::hash;
 use crate::context::Context;
-use crate::error::{Malformed, Refusal};
-use crate::event::QueryId;
-use crate::hash;
-use crate::holdings::ResourceUsage;
-use crate::lamport::LamportTime;
+use crate::context::timers::Key;
+use crate::interface::error::{Malformed, Refusal};
+use crate::interface::event::QueryId;
+use crate::interface::holdings::ResourceUsage;
+use crate::interface::lamport::LamportTime;
+use crate::interface::time::Time;
 use crate::serf::queries::open_queries::{INTERNAL_PREFIX, QueryPurpose, ReturnAddress};
 use crate::serf::queries::tidings_only;
 use crate::serf::queries::transfer::{TRANSFERS_MAX, Transfer, Transfers};
@@ -26,8 +28,6 @@ use crate::serf::{Serf, user_message};
 use crate::swim::Swim;
 use crate::swim::table::member::Status;
 use crate::swim::table::members::Name;
-use crate::time::Time;
-use crate::timers::Key;
 use crate::wire::frame;
 use crate::wire::limits::LARGE_MAX;
 use crate::wire::message::malformed;

@@ -7,10 +7,12 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
-use crate::command::{CommandError, Reply};
 use crate::context::Context;
-use crate::error::{Malformed, Refusal};
-use crate::event::{Event, Query, QueryId};
+use crate::context::timers::Key;
+use crate::interface::command::{CommandError, Reply};
+use crate::interface::error::{Malformed, Refusal};
+use crate::interface::event::{Event, Query, QueryId};
+use crate::interface::time::Time;
 use crate::serf::events::dedup::DedupResult;
 use crate::serf::queries::filter;
 use crate::serf::queries::internal::is_key_change;
@@ -21,8 +23,6 @@ use crate::serf::queries::transfer::Transfer;
 use crate::serf::{Serf, user_message};
 use crate::swim::Swim;
 use crate::swim::table::member::{Member, Status};
-use crate::time::Time;
-use crate::timers::Key;
 use crate::wire::limits::USER_EVENT_MAX;
 use crate::wire::serf_message::{self as serf, SerfType};
 

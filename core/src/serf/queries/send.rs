@@ -7,9 +7,10 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
-use crate::command::{CommandError, QueryParams, Reply, Token};
+use crate::context::timers::Key;
 use crate::context::{Context, reply};
-use crate::event::{Answer, AnswerKind, Event, QueryId};
+use crate::interface::command::{CommandError, QueryParams, Reply, Token};
+use crate::interface::event::{Answer, AnswerKind, Event, QueryId};
 use crate::serf::queries::decline::is_decline;
 use crate::serf::queries::expected_replies::{ExpectedReplies, QUERIES_SINCE};
 use crate::serf::queries::filter::check_expression;
@@ -22,7 +23,6 @@ use crate::swim::spreading::gossip::Class;
 use crate::swim::spreading::retransmit_limit::decades;
 use crate::swim::table::member::Status;
 use crate::swim::table::members::Name;
-use crate::timers::Key;
 use crate::wire::serf_message::{self as serf, Filters, encode_filters};
 
 /// Bytes of member names that the node filter of a repeated query may take.

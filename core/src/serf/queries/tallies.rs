@@ -9,15 +9,15 @@ use core::fmt::Debug;
 use core::net::SocketAddr;
 use core::panic::{RefUnwindSafe, UnwindSafe};
 
-use crate::command::{CommandError, KeyReport, Reply, Token};
 use crate::context::{Context, reply};
-use crate::event::Event;
+use crate::interface::command::{CommandError, KeyReport, Reply, Token};
+use crate::interface::event::Event;
+use crate::interface::time::Time;
 use crate::serf::Serf;
 use crate::serf::queries::keys::{self, KeyTally};
 use crate::swim::Swim;
 use crate::swim::table::member::Status;
 use crate::swim::table::members::Name;
-use crate::time::Time;
 use crate::wire::serf_message::{self as serf, SerfType};
 
 /// Counts the responses to one internal query. The bounds preserve the auto traits of `Node`.

@@ -7,8 +7,8 @@ use alloc::string::String;
 
 use bytes::Bytes;
 
-use crate::command::QueryParams;
 use crate::config::Config;
+use crate::interface::command::QueryParams;
 use crate::wire::serf_message::Filter;
 
 /// The tag and value that Tidings members have implicitly.

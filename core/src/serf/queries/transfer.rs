@@ -6,16 +6,16 @@ use core::time::Duration;
 use bytes::Bytes;
 
 use crate::context::Context;
-use crate::event::QueryId;
-use crate::holdings::ResourceUsage;
-use crate::input::StreamId;
+use crate::context::timers::Key;
+use crate::interface::event::QueryId;
+use crate::interface::holdings::ResourceUsage;
+use crate::interface::input::StreamId;
+use crate::interface::time::Time;
 use crate::serf::Serf;
 use crate::swim::Swim;
 use crate::swim::joining::streams::Purpose;
 use crate::swim::table::member::Status;
 use crate::swim::table::members::Name;
-use crate::time::Time;
-use crate::timers::Key;
 
 /// Messages that wait or are under way, at most.
 pub(crate) const TRANSFERS_MAX: usize = 4096;

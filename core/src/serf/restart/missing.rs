@@ -7,8 +7,8 @@ use alloc::sync::Arc;
 use bytes::Bytes;
 
 use crate::context::Context;
-use crate::event::MemberEventKind;
-use crate::lamport::LamportTime;
+use crate::interface::event::MemberEventKind;
+use crate::interface::lamport::LamportTime;
 use crate::serf::Serf;
 use crate::serf::members::intent::IntentKind;
 use crate::swim::Swim;

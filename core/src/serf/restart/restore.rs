@@ -9,7 +9,7 @@ use core::net::SocketAddr;
 
 use bytes::Bytes;
 
-use crate::lamport::LamportTime;
+use crate::interface::lamport::LamportTime;
 
 /// Longer lines are ignored: a name and an address are far shorter.
 const LINE_MAX: usize = 1024;

@@ -14,11 +14,11 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
-use crate::lamport::LamportTime;
-use crate::output::Persist;
+use crate::interface::lamport::LamportTime;
+use crate::interface::output::Persist;
+use crate::interface::time::Time;
 use crate::serf::events::delivered::{DeliveredEvents, EventId, write_note};
 use crate::serf::restart::restore::Restored;
-use crate::time::Time;
 
 /// Time between writes of the member clock, and between flushes.
 const INTERVAL: Duration = Duration::from_millis(500);

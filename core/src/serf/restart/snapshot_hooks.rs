@@ -4,15 +4,15 @@ use core::net::SocketAddr;
 
 use crate::config::Config;
 use crate::context::Context;
-use crate::event::MemberEventKind;
-use crate::output::Output;
+use crate::context::timers::Tick;
+use crate::interface::event::MemberEventKind;
+use crate::interface::output::Output;
+use crate::interface::time::Time;
 use crate::serf::Serf;
 use crate::serf::restart::restore::Restored;
 use crate::serf::restart::snapshot::Snapshot;
 use crate::swim::Swim;
 use crate::swim::table::member::Member;
-use crate::time::Time;
-use crate::timers::Tick;
 
 impl Serf {
     /// Advances the clocks past the snapshot's times, and treats earlier messages as old

@@ -9,11 +9,11 @@
 //! A claim to any other member's name is an [address conflict](super::address_conflict).
 
 use crate::context::Context;
+use crate::context::timers::Key;
 use crate::swim::Swim;
 use crate::swim::claims::address_conflict::Holder;
 use crate::swim::table::claim::AliveClaim;
 use crate::swim::table::member::{Member, State};
-use crate::timers::Key;
 
 /// The verdict on a claim of a member's name at another address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

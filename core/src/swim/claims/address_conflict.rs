@@ -13,15 +13,15 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
+use crate::context::timers::Key;
 use crate::context::{Context, release_if_empty};
-use crate::event::Event;
+use crate::interface::event::Event;
+use crate::interface::time::Time;
+use crate::interface::trace::Decision;
 use crate::swim::table::claim::AliveClaim;
 use crate::swim::table::member::{Identity, Incarnation, Member, Versions};
 use crate::swim::table::members::Name;
 use crate::swim::{Notice, Swim};
-use crate::time::Time;
-use crate::timers::Key;
-use crate::trace::Decision;
 use crate::wire::message::{Alive, Ping, Source};
 
 /// Limit of names checked at a time. Further claims count as conflicts.

@@ -5,13 +5,13 @@ use core::net::SocketAddr;
 
 use crate::config::valid_name;
 use crate::context::Context;
-use crate::error::Refusal;
+use crate::interface::error::Refusal;
+use crate::interface::trace::Cause;
 use crate::swim::Swim;
 use crate::swim::claims::incarnation_limit;
 use crate::swim::table::claim::AliveClaim;
 use crate::swim::table::member::Incarnation;
 use crate::swim::table::meta::foreign_datacenter;
-use crate::trace::Cause;
 
 impl Swim {
     /// Whether versions, name and address of a claim are allowed, and the table has room for it.

@@ -5,7 +5,9 @@ use core::net::SocketAddr;
 use bytes::Bytes;
 
 use crate::context::Context;
-use crate::event::Event;
+use crate::context::timers::Key;
+use crate::interface::event::Event;
+use crate::interface::trace::{Cause, Decision};
 use crate::swim::claims::address_change::AddressChange;
 use crate::swim::claims::precedence::{VersionedState, overrides, refutation};
 use crate::swim::detection::restart::{is_restarting, set_restarting};
@@ -15,8 +17,6 @@ use crate::swim::table::claim::{Accusation, AliveClaim};
 use crate::swim::table::member::{Incarnation, Member, State, Status};
 use crate::swim::table::members::Name;
 use crate::swim::{Notice, Swim};
-use crate::timers::Key;
-use crate::trace::{Cause, Decision};
 use crate::wire::member::CRC_SINCE;
 use crate::wire::message::{Alive, Dead, Flag, Suspect};
 

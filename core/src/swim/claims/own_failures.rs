@@ -4,12 +4,12 @@
 //! report dates from before its restart.
 
 use crate::context::Context;
-use crate::event::Event;
+use crate::interface::event::Event;
+use crate::interface::time::Time;
+use crate::interface::trace::Cause;
 use crate::swim::Swim;
 use crate::swim::table::claim::{Accusation, AliveClaim};
 use crate::swim::table::member::{Incarnation, Member, State, Status};
-use crate::time::Time;
-use crate::trace::Cause;
 use crate::wire::member::CRC_SINCE;
 use crate::wire::message::Dead;
 

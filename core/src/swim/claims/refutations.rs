@@ -5,10 +5,10 @@
 use alloc::sync::Arc;
 
 use crate::context::Context;
+use crate::interface::trace::Cause;
 use crate::swim::Swim;
 use crate::swim::table::claim::Accusation;
 use crate::swim::table::member::{Identity, Incarnation, State};
-use crate::trace::Cause;
 use crate::wire::compound::Compound;
 use crate::wire::limits::{COMPOUND_PART_OVERHEAD, CRC_OVERHEAD};
 

@@ -5,8 +5,8 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use crate::context::Context;
+use crate::interface::trace::Decision;
 use crate::swim::table::members::Name;
-use crate::trace::Decision;
 
 /// The health score: 0 is best; it never reaches [`Awareness::max`](crate::config::Awareness::max).
 ///

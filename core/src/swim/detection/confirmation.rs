@@ -1,15 +1,15 @@
 //! Active confirmation: three members probe a suspect as soon as they receive the suspicion, instead of when their round
 //! robin reaches it (`core/docs/gossip.md#rules`).
 
+use crate::collections::hash;
 use crate::context::Context;
-use crate::hash;
+use crate::context::timers::Tick;
+use crate::interface::trace::Cause;
 use crate::swim::Swim;
 use crate::swim::detection::restart::is_restarting;
 use crate::swim::detection::suspicion::Suspicion;
 use crate::swim::table::member::{Member, State};
 use crate::swim::table::members::Name;
-use crate::timers::Tick;
-use crate::trace::Cause;
 
 /// Members that confirm a suspicion.
 const CONFIRMERS: usize = 3;

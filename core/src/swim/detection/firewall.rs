@@ -8,14 +8,14 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::num::NonZeroU16;
 
+use crate::collections::hash;
+use crate::collections::trie::Record as _;
 use crate::context::Context;
-use crate::hash;
+use crate::interface::time::{Time, nanos};
 use crate::swim::Swim;
 use crate::swim::joining::streams::Purpose;
 use crate::swim::table::member::{Identity, Member, State};
 use crate::swim::table::members::Name;
-use crate::time::{Time, nanos};
-use crate::trie::Record as _;
 use crate::wire::message::{Ping, Source};
 
 /// Maximum number of firewalled members that a node remembers, and of pings that wait for an ack.

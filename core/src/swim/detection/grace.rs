@@ -8,10 +8,10 @@ use core::time::Duration;
 
 use crate::config::Config;
 use crate::context::Context;
+use crate::context::timers::Key;
+use crate::interface::time::Time;
 use crate::swim::Swim;
 use crate::swim::detection::suspicion::bounds;
-use crate::time::Time;
-use crate::timers::Key;
 
 /// Number of pings that a suspect must ignore after its timeout.
 const PINGS_MIN: u8 = 3;

@@ -10,17 +10,17 @@ use core::net::SocketAddr;
 use smallvec::SmallVec;
 
 use crate::context::Context;
-use crate::error::Refusal;
-use crate::evidence::StreamTrial;
+use crate::context::timers::{Key, Tick};
+use crate::context::trouble_log::ProbeOutcome;
+use crate::interface::error::Refusal;
+use crate::interface::evidence::StreamTrial;
+use crate::interface::trace::{Decision, ProbeResult};
 use crate::swim::Swim;
 use crate::swim::detection::probe_state::{FORWARDS_MAX, ForwardedPing, Probe, RoundTrip};
 use crate::swim::detection::restart::is_restarting;
 use crate::swim::table::claim::Accusation;
 use crate::swim::table::member::{Incarnation, Member, State};
 use crate::swim::table::members::Name;
-use crate::timers::{Key, Tick};
-use crate::trace::{Decision, ProbeResult};
-use crate::trouble_log::ProbeOutcome;
 use crate::wire::member::{CRC_SINCE, NACK_SINCE, STREAM_PING_SINCE};
 use crate::wire::message::{Ack, Dead, Flag, IndirectPing, Nack, Ping, Source, Suspect};
 

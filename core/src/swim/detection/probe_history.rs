@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use crate::time::{Time, nanos};
+use crate::interface::time::{Time, nanos};
 
 /// Probe intervals that count, the current one included.
 const INTERVALS: usize = 5;

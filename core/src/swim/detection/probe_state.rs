@@ -8,11 +8,11 @@ use core::num::NonZeroU16;
 use core::time::Duration;
 
 use crate::context::release_if_empty;
-use crate::input::StreamId;
+use crate::interface::input::StreamId;
+use crate::interface::time::Time;
 use crate::swim::detection::probe_history::ProbeHistory;
 use crate::swim::table::member::{Identity, Incarnation};
 use crate::swim::table::members::Name;
-use crate::time::Time;
 
 /// Pings sent for others and not yet answered, at most; a flood of requests beyond is refused.
 pub(crate) const FORWARDS_MAX: usize = 1024;

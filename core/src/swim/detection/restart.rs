@@ -6,9 +6,9 @@
 use core::time::Duration;
 
 use crate::context::Context;
+use crate::context::timers::Key;
 use crate::swim::Swim;
 use crate::swim::table::members::Name;
-use crate::timers::Key;
 
 /// For so long after an announcement fast detection does not apply to the member.
 const EXEMPT_TIME: Duration = Duration::from_secs(30);

@@ -5,8 +5,8 @@
 use smallvec::SmallVec;
 
 use crate::context::Context;
-use crate::time::Time;
-use crate::timers::Tick;
+use crate::context::timers::Tick;
+use crate::interface::time::Time;
 
 /// Work that waits for the socket.
 #[derive(Clone, Debug, Default)]

@@ -10,8 +10,8 @@ use core::time::Duration;
 use smallvec::SmallVec;
 
 use crate::config;
+use crate::interface::time::Time;
 use crate::swim::detection::grace::Grace;
-use crate::time::Time;
 
 /// Members that must find a port closed. One or two may sit behind a firewall that rejects connections.
 const WITNESSES: usize = 3;

@@ -9,14 +9,14 @@ use core::time::Duration;
 use hashbrown::HashMap;
 
 use crate::context::Context;
+use crate::context::timers::Key;
+use crate::interface::time::Time;
+use crate::interface::trace::Decision;
 use crate::swim::Swim;
 use crate::swim::detection::restart::is_restarting;
 use crate::swim::detection::suspicion::Suspicion;
 use crate::swim::table::member::State;
 use crate::swim::table::members::Name;
-use crate::time::Time;
-use crate::timers::Key;
-use crate::trace::Decision;
 
 /// The suspicions by the names of their members.
 #[derive(Clone, Debug)]

@@ -6,17 +6,17 @@ use alloc::string::ToString;
 use core::net::SocketAddr;
 
 use crate::context::Context;
-use crate::error::Refusal;
-use crate::event::Event;
-use crate::evidence::StreamTrial;
-use crate::input::StreamId;
-use crate::output::StreamAction;
+use crate::context::timers::Key;
+use crate::interface::error::Refusal;
+use crate::interface::event::Event;
+use crate::interface::evidence::StreamTrial;
+use crate::interface::input::StreamId;
+use crate::interface::output::StreamAction;
+use crate::interface::time::Time;
 use crate::swim::joining::reconnect::FormerMember;
 use crate::swim::joining::streams::{Purpose, Stream};
 use crate::swim::table::member::{Identity, Member, State};
 use crate::swim::{Notice, Swim};
-use crate::time::Time;
-use crate::timers::Key;
 use crate::wire::frame::{FrameDecoder, Side};
 
 impl Swim {

@@ -4,9 +4,9 @@
 //! old, or as duplicates. The attempt lasts while [`Key::FirstJoin`] is set, and nothing moves that timer to a later time.
 
 use crate::context::Context;
+use crate::context::timers::Key;
 use crate::swim::Swim;
 use crate::swim::joining::join_table::Join;
-use crate::timers::Key;
 
 /// Maximum duration of the attempt, in stream timeouts: one for a DNS lookup, and one for a connection.
 const TIMEOUTS_MAX: u32 = 2;

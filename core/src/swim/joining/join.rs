@@ -8,17 +8,17 @@ use alloc::vec::Vec;
 use core::net::{IpAddr, Ipv6Addr, SocketAddr};
 use core::time::Duration;
 
-use crate::command::{CommandError, JoinFailure};
 use crate::context::Context;
-use crate::input::ResolveId;
-use crate::output::Output;
+use crate::context::timers::Key;
+use crate::interface::command::{CommandError, JoinFailure};
+use crate::interface::input::ResolveId;
+use crate::interface::output::Output;
 use crate::swim::joining::join_table::{
     JOINS_MAX, Join, JoinId, JoinOutcome, JoinRequest, JoinStep, OldEvents,
 };
 use crate::swim::joining::reconnect::FormerMember;
 use crate::swim::joining::streams::{Purpose, Stream};
 use crate::swim::{Notice, Swim};
-use crate::timers::Key;
 
 /// Addresses one host name may stand for, at most.
 const ADDRESSES_MAX: usize = 256;

@@ -5,9 +5,9 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
-use crate::command::{JoinFailure, Token};
 use crate::context::release_if_empty;
-use crate::input::ResolveId;
+use crate::interface::command::{JoinFailure, Token};
+use crate::interface::input::ResolveId;
 use crate::swim::table::members::Name;
 
 /// Joins under way at the same time, at most.

@@ -5,13 +5,13 @@ use core::net::SocketAddr;
 use core::time::Duration;
 
 use crate::context::Context;
-use crate::error::Refusal;
+use crate::context::timers::Tick;
+use crate::interface::error::Refusal;
 use crate::swim::Swim;
 use crate::swim::joining::streams::Purpose;
 use crate::swim::table::claim::{Accusation, AliveClaim};
 use crate::swim::table::member::{Member, State, Versions};
 use crate::swim::table::members::Name;
-use crate::timers::Tick;
 use crate::wire::message::PushNode;
 
 /// Clusters up to this size exchange state at the configured interval.

@@ -14,13 +14,13 @@
 use core::net::SocketAddr;
 
 use crate::context::Context;
+use crate::context::timers::Key;
 use crate::swim::Swim;
 use crate::swim::claims::admission::allowed;
 use crate::swim::joining::join_table::JoinId;
 use crate::swim::joining::streams::Purpose;
 use crate::swim::table::member::Member;
 use crate::swim::table::members::Name;
-use crate::timers::Key;
 use crate::wire::message::PushNode;
 
 /// For this many probe intervals after its start, a node that already has peers still follows up on pings from unknown

@@ -14,14 +14,14 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use crate::command::{Seeds, Token};
+use crate::collections::trie::Record as _;
 use crate::context::Context;
-use crate::event::{Event, SeedsTried};
+use crate::context::timers::Tick;
+use crate::interface::command::{Seeds, Token};
+use crate::interface::event::{Event, SeedsTried};
 use crate::swim::Swim;
 use crate::swim::joining::join_table::{JoinOutcome, JoinRequest, OldEvents};
 use crate::swim::table::member::Status;
-use crate::timers::Tick;
-use crate::trie::Record as _;
 
 /// The shortest time between two rounds.
 const INTERVAL_MIN: Duration = Duration::from_millis(100);

@@ -6,8 +6,8 @@ use core::net::SocketAddr;
 
 use hashbrown::HashMap;
 
-use crate::error::Misuse;
-use crate::input::StreamId;
+use crate::interface::error::Misuse;
+use crate::interface::input::StreamId;
 use crate::swim::joining::join_table::JoinId;
 use crate::swim::joining::reconnect::FormerMember;
 use crate::swim::table::members::Name;

@@ -6,13 +6,13 @@ use core::time::Duration;
 use bytes::Bytes;
 
 use crate::context::Context;
+use crate::context::timers::Tick;
+use crate::interface::trace::Cause;
 use crate::swim::Swim;
 use crate::swim::detection::suspicion::Suspicion;
 use crate::swim::spreading::gossip::{Class, Waiter};
 use crate::swim::spreading::rings::{GossipUpdate, Id, MemberIds, Priority, id_of_message};
 use crate::swim::table::member::{Member, State};
-use crate::timers::Tick;
-use crate::trace::Cause;
 
 /// A confirmation that ends a suspicion within this time is sent at once.
 const SOON: Duration = Duration::from_secs(2);

@@ -6,13 +6,13 @@ use core::net::SocketAddr;
 
 use bytes::Bytes;
 
-use crate::hash;
-use crate::lamport::LamportTime;
+use crate::collections::hash;
+use crate::collections::trie::Record;
+use crate::interface::lamport::LamportTime;
 use crate::swim::table::meta::{
     forwards_batches, has_fast_detection, is_on_rings, is_without, keeps_registry, takes_requests,
 };
 use crate::swim::table::tags::Tags;
-use crate::trie::Record;
 
 pub use crate::wire::member::{Incarnation, State, Status, Versions};
 

@@ -8,13 +8,13 @@ use core::time::Duration;
 
 use smallvec::SmallVec;
 
+use crate::collections::trie::{Pool, Record as _, Trie};
 use crate::context::release_if_empty;
+use crate::interface::time::Time;
+use crate::interface::view::View;
 use crate::rng::Rng;
 use crate::swim::spreading::rings::{RingOrder, Successors};
 use crate::swim::table::member::{Identity, Member, State, Status};
-use crate::time::Time;
-use crate::trie::{Pool, Record as _, Trie};
-use crate::view::View;
 
 /// Up to this many members, random selection shuffles all of them.
 const FEW: usize = 32;

@@ -4,9 +4,9 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::successors::{RINGS, on_ring};
+use crate::collections::trie::Trie;
 use crate::swim::spreading::rings::Successors;
 use crate::swim::table::member::{Identity, Member};
-use crate::trie::Trie;
 
 /// A view with more differences does without the order.
 const CHANGES_MAX: usize = 64;

@@ -4,7 +4,7 @@ use alloc::sync::Arc;
 
 use smallvec::SmallVec;
 
-use crate::hash;
+use crate::collections::hash;
 use crate::swim::table::member::{Identity, Member};
 
 /// Rings whose successor gets updates; each member receives this many copies.
@@ -120,7 +120,7 @@ mod tests {
     use quickcheck_macros::quickcheck;
 
     use super::*;
-    use crate::lamport::LamportTime;
+    use crate::interface::lamport::LamportTime;
     use crate::swim::spreading::rings::RingOrder;
     use crate::swim::table::member::{State, Status, Versions};
     use crate::swim::table::members::Members;

@@ -6,7 +6,7 @@ use alloc::string::String;
 
 use bytes::BufMut;
 
-use crate::error::Malformed;
+use crate::interface::error::Malformed;
 use crate::wire::msgpack::{Dialect, Reader, Writer};
 
 /// First byte of a meta that holds a map of tags. Any other meta is the tag `role` alone.

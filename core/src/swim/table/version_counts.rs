@@ -74,7 +74,7 @@ mod tests {
     use quickcheck_macros::quickcheck;
 
     use super::*;
-    use crate::lamport::LamportTime;
+    use crate::interface::lamport::LamportTime;
     use crate::swim::table::member::{Identity, Status};
 
     fn member(name: u8, speaks: u8, state: u8) -> Member {

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use crate::error::Malformed;
+use crate::interface::error::Malformed;
 use crate::wire::message::Message;
 use crate::wire::serf_message::{
     ConflictResponse, Departures, Join, KeyRequest, KeyResponse, Leave, PushPull, Query, QueryResponse,

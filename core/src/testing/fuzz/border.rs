@@ -9,12 +9,12 @@ use core::time::Duration;
 use bytes::Bytes;
 
 use super::choice;
-use crate::federation::{
-    Border, BorderOutput, Fetch, Fetched, Limits, Mode, Outcome, Read, ReaderId, Routes, SendId, digest,
-};
+use crate::interface::time::Time;
 use crate::registry::service::Text;
 use crate::requests::RequestError;
-use crate::time::Time;
+use crate::standalone::federation::{
+    Border, BorderOutput, Fetch, Fetched, Limits, Mode, Outcome, Read, ReaderId, Routes, SendId, digest,
+};
 
 /// Small enough for a short script to reach.
 const LIMITS: Limits = Limits { copies_max: 4, bytes_max: 200 };

@@ -6,10 +6,10 @@ use core::time::Duration;
 use bytes::Bytes;
 
 use super::choice;
+use crate::interface::time::Time;
 use crate::log;
-use crate::store::log as kept;
-use crate::store::{Commit, Condition, Operation, SessionId, Store};
-use crate::time::Time;
+use crate::standalone::store::log as kept;
+use crate::standalone::store::{Commit, Condition, Operation, SessionId, Store};
 
 /// Keys of a log's entries; one that no version knows.
 const KINDS: [&[u8]; 9] =

@@ -12,8 +12,8 @@ use core::time::Duration;
 use bytes::Bytes;
 
 use super::setting::address;
-use crate::command::{Command, KeyCommand, QueryParams};
-use crate::event::QueryId;
+use crate::interface::command::{Command, KeyCommand, QueryParams};
+use crate::interface::event::QueryId;
 use crate::registry::check::{Check, CheckSpec, Health, Probe};
 use crate::registry::command::{Erase, Erased, RegistryCommand, Write};
 use crate::registry::node::NodeInfo;

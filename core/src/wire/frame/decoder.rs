@@ -13,7 +13,7 @@ use super::super::{compress, label, seal};
 use super::scan::MessageScan;
 use super::{Frame, Side};
 use crate::config::Config;
-use crate::error::{Malformed, Refusal};
+use crate::interface::error::{Malformed, Refusal};
 
 /// Why a stream is to be closed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]

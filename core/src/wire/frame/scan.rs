@@ -4,7 +4,7 @@ use super::super::limits::REGISTRY_FRAME_MAX;
 use super::super::message::{MessageType, PushPullHeader, UserHeader, malformed};
 use super::super::msgpack::{Reader, Scanner};
 use super::Side;
-use crate::error::Refusal;
+use crate::interface::error::Refusal;
 
 /// Walks a message as it arrives, no byte twice.
 #[derive(Clone, Debug)]

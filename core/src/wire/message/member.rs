@@ -6,7 +6,7 @@ use bytes::BufMut;
 
 use super::super::msgpack::{Reader, Writer};
 use super::{MessageType, need_ip, read_ip, read_meta, read_name, read_versions, write_ip, write_versions};
-use crate::error::Malformed;
+use crate::interface::error::Malformed;
 use crate::wire::member::{Incarnation, Versions};
 
 /// A member is alive, at this address and with these properties.

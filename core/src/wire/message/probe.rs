@@ -6,7 +6,7 @@ use bytes::BufMut;
 
 use super::super::msgpack::{Reader, Writer};
 use super::{MessageType, need_ip, read_ip, read_name, write_ip};
-use crate::error::Malformed;
+use crate::interface::error::Malformed;
 
 /// The reply address that a sender claims. Absent fields are not sent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -10,7 +10,7 @@ use bytes::BufMut;
 use super::super::limits::{PUSH_PULL_NODES_MAX, USER_STATE_MAX};
 use super::super::msgpack::{Dialect, Reader, Writer};
 use super::{MessageType, need_ip, read_ip, read_meta, read_name, read_versions, write_ip, write_versions};
-use crate::error::Malformed;
+use crate::interface::error::Malformed;
 use crate::wire::member::{Incarnation, State, Versions};
 
 /// The head of a push/pull: what follows it.

@@ -1,7 +1,7 @@
 //! Reading values as tolerantly as Go does.
 
 use super::{Head, Scanner};
-use crate::error::Malformed;
+use crate::interface::error::Malformed;
 
 /// Reads MessagePack from a slice, front to back, handing out borrowed texts and bytes.
 ///

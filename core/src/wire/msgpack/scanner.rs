@@ -1,7 +1,7 @@
 //! Finding the end of a value that arrives in pieces.
 
 use super::Head;
-use crate::error::Malformed;
+use crate::interface::error::Malformed;
 
 /// Finds where a value ends without reading any byte twice, however it is cut.
 ///

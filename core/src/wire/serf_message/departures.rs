@@ -13,8 +13,8 @@ use core::time::Duration;
 use super::super::message::{PushNode, read_name};
 use super::super::msgpack::{Dialect, Reader, Writer};
 use super::list::Walk;
-use crate::error::Malformed;
-use crate::lamport::LamportTime;
+use crate::interface::error::Malformed;
+use crate::interface::lamport::LamportTime;
 
 /// Digests that show whether two nodes agree on their former members.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -5,8 +5,8 @@ use bytes::BufMut;
 use super::super::message::read_name;
 use super::super::msgpack::{Reader, Writer};
 use super::SerfType;
-use crate::error::Malformed;
-use crate::lamport::LamportTime;
+use crate::interface::error::Malformed;
+use crate::interface::lamport::LamportTime;
 
 /// A member is about to leave, or was forced to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

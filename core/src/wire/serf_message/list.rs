@@ -3,7 +3,7 @@
 //! They are checked once when the message is decoded; walking them cannot fail after that.
 
 use super::super::msgpack::Reader;
-use crate::error::Malformed;
+use crate::interface::error::Malformed;
 
 /// Walks the elements of an encoded array or map that was checked before.
 #[derive(Clone, Debug)]

@@ -8,8 +8,8 @@ use bytes::BufMut;
 use super::super::message::{need_ip, read_ip, read_name, write_ip};
 use super::super::msgpack::{Dialect, Reader, Writer};
 use super::{Filter, Filters, SerfType};
-use crate::error::Malformed;
-use crate::lamport::LamportTime;
+use crate::interface::error::Malformed;
+use crate::interface::lamport::LamportTime;
 
 /// A query to the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

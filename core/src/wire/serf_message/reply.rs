@@ -7,7 +7,7 @@ use bytes::BufMut;
 use super::super::message::{need_ip, read_ip, read_name, write_ip};
 use super::super::msgpack::{Reader, Writer};
 use super::{Pairs, SerfType, Texts};
-use crate::error::Malformed;
+use crate::interface::error::Malformed;
 use crate::wire::member::{Status, Versions};
 
 /// An operation on the keyring; the query's name selects which.

@@ -6,8 +6,8 @@ use super::super::message::read_name;
 use super::super::msgpack::{Reader, Writer};
 use super::list::Walk;
 use super::{SerfType, Texts};
-use crate::error::Malformed;
-use crate::lamport::LamportTime;
+use crate::interface::error::Malformed;
+use crate::interface::lamport::LamportTime;
 
 /// The state of another node's Serf layer.
 #[derive(Clone, Debug)]

@@ -10,7 +10,9 @@ use bytes::Bytes;
 use quickcheck_macros::quickcheck;
 
 use super::Changes;
-use crate::lamport::LamportTime;
+use crate::collections::trie::Trie;
+use crate::interface::lamport::LamportTime;
+use crate::interface::view::View;
 use crate::registry::catalog::Catalog;
 use crate::registry::check::{Check, Health};
 use crate::registry::node::NodeInfo;
@@ -18,8 +20,6 @@ use crate::registry::record::{Body, Key, Kind, Stamp};
 use crate::registry::service::Service;
 use crate::registry::{record::Record, service::Text};
 use crate::swim::table::member::{Identity, Member, State, Status, Versions};
-use crate::trie::Trie;
-use crate::view::View;
 
 /// What a node knows, and the catalog that follows it.
 struct World {

@@ -8,7 +8,7 @@ use core::hash::BuildHasher as _;
 use bytes::Bytes;
 
 use super::window::{DedupResult, Window};
-use crate::lamport::LamportTime;
+use crate::interface::lamport::LamportTime;
 use crate::serf::events::delivered::fingerprint;
 
 /// Events remembered under one Lamport time at most. Only events sent at the very same moment by

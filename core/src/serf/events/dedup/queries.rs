@@ -6,7 +6,7 @@ use alloc::collections::btree_map::Entry;
 use smallvec::SmallVec;
 
 use super::window::{DedupResult, Window};
-use crate::lamport::LamportTime;
+use crate::interface::lamport::LamportTime;
 
 /// Recent queries, by Lamport time and ID.
 ///

@@ -1,6 +1,6 @@
 //! The deduplication window, and the result of a check for duplicates.
 
-use crate::lamport::LamportTime;
+use crate::interface::lamport::LamportTime;
 
 /// The result of offering a message to a buffer.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -18,7 +18,7 @@ use hashbrown::HashMap;
 use smallvec::SmallVec;
 
 use crate::context::{Context, release_if_empty};
-use crate::trace::Decision;
+use crate::interface::trace::Decision;
 use crate::wire::compound::Compound;
 use crate::wire::limits::{COMPOUND_PART_OVERHEAD, COMPOUND_PARTS_MAX};
 

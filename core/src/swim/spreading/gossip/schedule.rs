@@ -3,8 +3,8 @@
 use core::time::Duration;
 
 use crate::context::Context;
-use crate::time::Time;
-use crate::timers::Tick;
+use crate::context::timers::Tick;
+use crate::interface::time::Time;
 
 /// When rounds are sent. There are none while the queues are empty.
 ///
@@ -76,8 +76,8 @@ impl RoundSchedule {
 
     /// The time of the next regular round.
     fn next_regular(&self, cx: &Context) -> Time {
-        let interval = crate::time::nanos(cx.config.gossip.interval);
-        let passed = crate::time::nanos(cx.now.since(self.phase));
+        let interval = crate::interface::time::nanos(cx.config.gossip.interval);
+        let passed = crate::interface::time::nanos(cx.now.since(self.phase));
         if cx.now < self.phase {
             return self.phase;
         }

@@ -13,7 +13,7 @@ use super::missing::Source;
 use super::recent::Id;
 use super::round::{PACKETS_MAX, UPDATE_OVERHEAD, packed};
 use crate::context::Context;
-use crate::error::Refusal;
+use crate::interface::error::Refusal;
 use crate::swim::spreading::gossip::Class;
 use crate::swim::table::member::Identity;
 use crate::swim::{Notice, Swim};

@@ -29,10 +29,10 @@ use self::missing::MissingUpdates;
 use self::recent::{Origin, RecentUpdates};
 use self::schedule::RingSchedule;
 use crate::context::Context;
+use crate::context::timers::Tick;
+use crate::interface::time::Time;
+use crate::interface::trace::Cause;
 use crate::swim::spreading::gossip::{Class, Waiter};
-use crate::time::Time;
-use crate::timers::Tick;
-use crate::trace::Cause;
 
 pub(crate) use self::missing::MISSING_MAX;
 pub(crate) use self::recent::{Id, MemberIds, STORED_MAX, id_of_message};

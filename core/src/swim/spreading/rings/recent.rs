@@ -11,10 +11,10 @@ use smallvec::SmallVec;
 
 use super::GossipUpdate;
 use super::age::Age;
-use crate::hash;
+use crate::collections::hash;
+use crate::interface::time::Time;
 use crate::swim::spreading::gossip::Class;
 use crate::swim::table::member::{Incarnation, State};
-use crate::time::Time;
 
 /// How long an update is stored.
 const RETENTION: Duration = Duration::from_secs(9);

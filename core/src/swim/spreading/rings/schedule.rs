@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use crate::config;
-use crate::time::Time;
+use crate::interface::time::Time;
 
 /// How long an update may be batched with others under load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

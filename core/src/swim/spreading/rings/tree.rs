@@ -9,13 +9,13 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::{GossipUpdate, Id, Priority};
+use crate::collections::trie::Record as _;
 use crate::context::Context;
+use crate::interface::trace::Cause;
+use crate::interface::view::View;
 use crate::swim::Swim;
 use crate::swim::spreading::gossip::Class;
 use crate::swim::table::member::{Identity, State};
-use crate::trace::Cause;
-use crate::trie::Record as _;
-use crate::view::View;
 use crate::wire::digest;
 
 /// Children of a member. Most members are leaves, and 10,000 are at most four hops from the root.

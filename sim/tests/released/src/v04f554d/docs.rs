@@ -181,7 +181,7 @@ mod core_readme_actor {
     }
 }
 
-/// From `core/src/view.rs`.
+/// From `core/src/interface/view.rs`.
 mod ranked_members {
     #[test]
     fn runs() -> Result<(), Box<dyn std::error::Error>> {

@@ -88,7 +88,7 @@ mod in_turmoil {
     }
 }
 
-/// From `core/src/view.rs`.
+/// From `core/src/interface/view.rs`.
 mod owner {
     #[test]
     fn runs() -> Result<(), Box<dyn std::error::Error>> {

@@ -1,0 +1,6 @@
+//! Persistent collections, and the hash functions that are the same on every platform.
+
+pub(crate) mod btree;
+pub(crate) mod hash;
+#[doc(hidden)]
+pub mod trie;

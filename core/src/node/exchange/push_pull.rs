@@ -1,0 +1,276 @@
+//! Sending and merging full states, which involves both SWIM and Serf (`core/docs/gossip.md#pushpull`).
+
+use alloc::vec::Vec;
+use core::net::SocketAddr;
+
+use bytes::Bytes;
+
+use crate::interface::error::{Malformed, Refusal};
+use crate::interface::input::StreamId;
+use crate::interface::output::StreamAction;
+use crate::node::Node;
+use crate::node::state_cache::{CacheKey, Counts, SentState};
+use crate::registry::anti_entropy::sync::{PeerDigests, plan_sync};
+use crate::serf::departures::{departed_digest, shares_departures};
+use crate::swim::claims::admission::datacenter_refusal;
+use crate::swim::joining::join_table::JoinId;
+use crate::swim::joining::streams::Purpose;
+use crate::swim::table::member::{Member, State};
+use crate::wire::frame::{self, PushPull, Side, StreamRefusal};
+use crate::wire::message::PushNode;
+use crate::wire::serf_message::{self, Departures, Digests, SerfType};
+
+const ADDRESS_REUSED: Refusal =
+    Refusal::Other("the address of a former member now belongs to a node that is not in the same cluster");
+
+impl Node {
+    /// Sends this node's full state as a push/pull. `theirs` comes from the push/pull that this one replies to.
+    pub(super) fn send_state(&mut self, id: StreamId, join: bool, side: Side, theirs: Option<Digests>) {
+        let extension = self.extension(theirs);
+        // Each encrypted state is unique, so it cannot be cached.
+        let bytes = if self.state_cache.is_some() && self.swim.packets.keyring().is_empty() {
+            self.shared_state(join, side, &extension)
+        } else {
+            let (message, sealed) = (self.own_state(join, None, &extension), self.is_encrypted(id));
+            self.swim.packets.close_frame(&mut self.cx, &message, side, sealed)
+        };
+        self.cx.stream(id, StreamAction::Send(bytes));
+    }
+
+    /// The digest of this node's registry; empty without one.
+    fn registry_digest(&self) -> Vec<u8> {
+        self.registry.as_ref().map_or_else(Vec::new, |registry| registry.digest().to_vec())
+    }
+
+    /// What follows Serf's state: the former members.
+    fn extension(&mut self, theirs: Option<Digests>) -> Vec<u8> {
+        if !shares_departures(&self.cx.config) {
+            return Vec::new();
+        }
+        let records = self.registry.as_ref().and_then(|registry| registry.table.absent_digest());
+        self.serf.encode_departures(&mut self.cx, &self.swim, records, theirs)
+    }
+
+    /// The encoded state; `first` precedes all members.
+    pub(super) fn own_state(&self, join: bool, first: Option<&Member>, extension: &[u8]) -> Vec<u8> {
+        let mut user_state = Vec::new();
+        self.serf.encode_state(self.swim.members.trie().iter(), &self.registry_digest(), &mut user_state);
+        user_state.extend_from_slice(extension);
+        let mut message = Vec::new();
+        let nodes = first.and_then(PushNode::of).into_iter().chain(self.swim.state_nodes());
+        frame::encode_push_pull(join, nodes, &user_state, &mut message);
+        message
+    }
+
+    /// As [`own_state`](Self::own_state), but framed, and taken from the state cache if possible.
+    fn shared_state(&mut self, join: bool, side: Side, extension: &[u8]) -> Bytes {
+        let config = self.cx.config.clone();
+        let mut serf_state = Vec::new();
+        self.serf.encode_clocks(&self.registry_digest(), &mut serf_state);
+        serf_state.extend_from_slice(extension);
+        let key = CacheKey { join, side, config: &config, serf_state };
+        let view = self.swim.members.view();
+        if let Some(bytes) = self.state_cache.as_mut().and_then(|states| states.sent(view, &key)) {
+            return bytes;
+        }
+        let message = self.own_state(join, None, extension);
+        let bytes = self.swim.packets.close_frame(&mut self.cx, &message, side, false);
+        if let Some(states) = &mut self.state_cache {
+            states.insert(SentState::new(bytes.clone(), message.len(), self.swim.members.view(), key));
+        }
+        bytes
+    }
+
+    /// Merges a cached state without decoding it. Returns `false` if it has to be decoded.
+    pub(super) fn on_shared_state(&mut self, id: StreamId, data: &[u8]) -> bool {
+        let Some(sent) = self.state_cache.as_mut().and_then(|states| states.received(data)) else {
+            return false;
+        };
+        let Some(stream) = self.swim.streams.current(id) else { return false };
+        let side = stream.decoder.side();
+        let first = stream.decoder.is_unused() && !matches!(stream.purpose, Purpose::Ping { .. });
+        let plain = self.swim.packets.keyring().is_empty();
+        let view = self.swim.members.view();
+        // A node whose name is in doubt needs its own entry even if that is unchanged.
+        if !first
+            || !plain
+            || self.swim.own_name.is_in_doubt()
+            || !sent.is_compatible(side, &self.cx.config, view)
+        {
+            return false;
+        }
+        let relevant = sent.relevant_members(view, self.swim.suspects());
+        if self.swim.verify_versions(relevant.iter().filter_map(PushNode::of)).is_err() {
+            // The refusal must name the first incompatible member of the full state.
+            return false;
+        }
+        let Some(frame) = sent.with_members(&relevant) else { return false };
+        self.on_frame(id, &frame);
+        let known = sent.counts().minus(Counts::of(&relevant));
+        self.cx.metrics.alive_in += known.alive;
+        self.cx.metrics.suspect_in += known.suspect;
+        self.cx.metrics.dead_in += known.left;
+        self.serf.clocks.member.witness(sent.latest());
+        true
+    }
+
+    /// Replies with this node's current state, then merges the peer's.
+    pub(super) fn answer_push_pull(&mut self, id: StreamId, state: &PushPull<'_>) {
+        let nodes = state.nodes.clone().filter_map(Result::ok);
+        let is_misdirected =
+            !state.join && self.swim.is_for_predecessor(nodes) && !bug!(self.cx, MergesStrangers);
+        if let Some(refusal) = self.other_cluster(state).or(is_misdirected.then_some(ADDRESS_REUSED)) {
+            return self.refuse_stream(id, StreamRefusal { refusal, reply: true });
+        }
+        // Most clusters have no former members, and need not decode the state twice.
+        let theirs =
+            self.serf.has_departures(&self.swim).then(|| decode_state(state.user_state).ok()?.1).flatten();
+        self.send_state(id, state.join, Side::Accepted, theirs.map(|it| it.digests));
+        match self.merge(id, state, None) {
+            Ok(_) => self.swim.drop_stream(&mut self.cx, id),
+            Err(refusal) => self.refuse_stream(id, StreamRefusal { refusal, reply: false }),
+        }
+    }
+
+    pub(super) fn on_push_pull_reply(&mut self, id: StreamId, state: &PushPull<'_>) {
+        let Some(stream) = self.swim.streams.current(id) else { return };
+        let (peer, join) = (stream.peer, stream.purpose.join());
+        let expected = match &stream.purpose {
+            Purpose::Identify(member) => Some(member.name.clone()),
+            _ => None,
+        };
+        let itself = join.is_some() && self.is_itself(state);
+        let merged = match &expected {
+            Some(name) if !self.is_expected_peer(state, name, peer) => {
+                Err(self.other_cluster(state).unwrap_or(ADDRESS_REUSED))
+            }
+            _ => self.merge(id, state, join),
+        };
+        let Node { cx, swim, registry, .. } = self;
+        let digest = match merged {
+            Ok(digest) => digest,
+            Err(refusal) => return swim.refuse_stream(cx, id, refusal),
+        };
+        swim.stream_done(cx, id, itself);
+        if join.is_some() && !itself {
+            swim.exchange_after_join(cx);
+        }
+        if expected.is_none() {
+            registry.iter_mut().for_each(|it| it.on_peer_digest(cx, swim, peer, digest));
+        } else if !itself {
+            // The peer has not seen this node's state yet. If the stream table is full, a periodic push/pull brings it.
+            let _ = swim.dial(cx, peer, Purpose::Reconnect);
+        }
+    }
+
+    /// Whether the node that answered at the address of the former member `name` belongs to this cluster.
+    fn is_expected_peer(&self, state: &PushPull<'_>, name: &str, addr: SocketAddr) -> bool {
+        let remembered =
+            |other: &str| if other == name { Some(addr) } else { self.serf.remembered_addr(other) };
+        self.swim.is_own_cluster(state.nodes.clone().filter_map(Result::ok), remembered)
+            || bug!(self.cx, MergesStrangers)
+    }
+
+    /// Whether a state must be this node's own: any other node would list itself. Always `false` once this node knows
+    /// live members.
+    fn is_itself(&self, state: &PushPull<'_>) -> bool {
+        if self.swim.others_alive() {
+            return false;
+        }
+        let own = |node: Result<PushNode<'_>, _>| {
+            node.is_ok_and(|node| *node.name == *self.swim.me && node.addr == self.swim.addr.ip())
+        };
+        state.nodes.clone().next().is_some() && state.nodes.clone().all(own)
+    }
+
+    /// Why a state is that of another cluster, if it is.
+    fn other_cluster(&self, state: &PushPull<'_>) -> Option<Refusal> {
+        if self.cx.config.members.datacenter.is_empty() {
+            return None;
+        }
+        let mut alive = state.nodes.clone().filter_map(Result::ok).filter(|node| node.state == State::Alive);
+        alive.find_map(|node| datacenter_refusal(&self.cx, node.name, node.meta))
+    }
+
+    /// Merges a peer's members, then its Serf state. Returns the digests of its registry.
+    pub(super) fn merge<'a>(
+        &mut self,
+        id: StreamId,
+        state: &PushPull<'a>,
+        join: Option<JoinId>,
+    ) -> Result<PeerDigests<'a>, Refusal> {
+        let Some(stream) = self.swim.streams.current(id) else { return Ok(PeerDigests::default()) };
+        let peer = stream.peer;
+        if state.nodes.clone().next().is_none() && state.user_state.is_empty() {
+            // The peer only wants to know who is at this address.
+            return Ok(PeerDigests::default());
+        }
+        let ignore_old = self.swim.skips_old_events(&self.cx, join);
+        let mut odd = 0usize;
+        for node in state.nodes.clone() {
+            odd += usize::from(node.is_err());
+        }
+        for _ in 0..odd.min(8) {
+            self.cx.refuse(peer, Refusal::Other("a member record that cannot be decoded"));
+        }
+        let nodes = || state.nodes.clone().filter_map(Result::ok);
+        self.other_cluster(state).map_or(Ok(()), Err)?;
+        self.swim.verify_versions(nodes())?;
+        self.cx.metrics.push_pulls += 1;
+        if !(join.is_some() && bug!(self.cx, LearnsNothing)) {
+            self.swim.merge_nodes(&mut self.cx, peer, nodes());
+        }
+        self.deliver_notices();
+        self.swim.shorten_first_attempt(&mut self.cx);
+        if state.user_state.is_empty() {
+            return Ok(PeerDigests::default());
+        }
+        let registry = match decode_state(state.user_state) {
+            Ok((state, departures)) => {
+                let departures = departures.filter(|_| shares_departures(&self.cx.config));
+                let absent = departures.and_then(|it| self.merge_departures(&it, id));
+                self.serf.merge_state(&mut self.cx, &mut self.swim, &state, ignore_old);
+                self.serf.resend_prunes(&mut self.cx, &mut self.swim, (peer, id.is_accepted()), &state);
+                PeerDigests { present: state.registry, absent }
+            }
+            Err(refusal) => {
+                self.cx.refuse(peer, refusal);
+                PeerDigests::default()
+            }
+        };
+        self.deliver_notices();
+        Ok(registry)
+    }
+
+    /// Returns the peer's digest of absent owners' records, if both nodes now know the same former members. Otherwise,
+    /// comparing those records would transfer the same ones at every push/pull.
+    fn merge_departures(&mut self, theirs: &Departures<'_>, id: StreamId) -> Option<u64> {
+        let Node { cx, swim, serf, registry, .. } = self;
+        serf.merge_departures(cx, swim, theirs);
+        let agree = theirs.digests.departed == departed_digest(swim);
+        if !agree && id.is_accepted() && cx.metrics.push_pulls == 1 && cx.config.push_pull.interval.is_some()
+        {
+            // The cluster has found this node first, and only replies list former members.
+            swim.exchange(cx);
+            swim.exchange_after_join(cx);
+            if let Some(registry) = registry {
+                registry.expect_absent_records();
+                // In case both push/pulls fail.
+                plan_sync(cx);
+            }
+        }
+        theirs.digests.records.filter(|_| agree)
+    }
+}
+
+fn decode_state(bytes: &[u8]) -> Result<(serf_message::PushPull<'_>, Option<Departures<'_>>), Refusal> {
+    match bytes.split_first() {
+        Some((&kind, body)) if kind == SerfType::PushPull as u8 => {
+            serf_message::PushPull::decode_with_extension(body)
+                .and_then(|(state, extension)| Ok((state, Departures::decode(extension)?)))
+                .map_err(|error| Refusal::Malformed { what: SerfType::PushPull.as_str(), error })
+        }
+        Some((&kind, _)) => Err(Refusal::UnknownSerfType(kind)),
+        None => Err(Refusal::Malformed { what: SerfType::PushPull.as_str(), error: Malformed::Empty }),
+    }
+}
