@@ -196,13 +196,16 @@ extern crate std;
 mod marks;
 
 pub mod actor;
+mod cluster;
 mod collections;
 pub mod config;
 mod context;
 pub mod embedding;
+mod gossip;
 mod interface;
 #[doc(hidden)]
 pub mod log;
+mod members;
 mod node;
 pub mod registry;
 mod released;
@@ -213,6 +216,7 @@ pub mod serf;
 mod standalone;
 pub mod swim;
 pub mod testing;
+mod transport;
 #[doc(hidden)]
 pub mod wire;
 
@@ -237,14 +241,14 @@ pub use crate::interface::output::{Output, Persist, StreamAction};
 pub use crate::interface::time::Time;
 pub use crate::interface::trace::{Cause, Decision, ProbeResult, Trace};
 pub use crate::interface::view::View;
+pub use crate::members::member::{Identity, Incarnation, Member, State, Status, Versions};
+pub use crate::members::tags::Tags;
 pub use crate::node::Node;
 pub use crate::released::root::*;
 #[doc(inline)]
 pub use crate::requests::{RequestCommand, RequestError, RequestEvent};
 pub use crate::serf::coordinates::coordinate::Coordinate;
 pub use crate::serf::restart::restore::Restored;
-pub use crate::swim::table::member::{Identity, Incarnation, Member, State, Status, Versions};
-pub use crate::swim::table::tags::Tags;
 pub use crate::testing::ViewPool;
 
 /// Runs the README's code as a doc test.

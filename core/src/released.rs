@@ -34,10 +34,10 @@ pub(crate) mod serf {
     #[doc(hidden)]
     #[deprecated(note = "use `tidings_core::swim::tags`")]
     pub mod tags {
-        pub use crate::swim::table::tags::{Iter, Tags};
+        pub use crate::members::tags::{Iter, Tags};
     }
 }
 
 pub(crate) mod swim {
-    pub use crate::swim::table::{member, tags};
+    pub use crate::members::{member, tags};
 }

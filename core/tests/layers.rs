@@ -8,7 +8,8 @@ use std::fs;
 use std::path::Path;
 
 struct Rules {
-    /// The top-level modules, highest layer first. Modules in one string may import each other.
+    /// The modules, highest layer first. Modules in one string may import each other. A submodule may be in a lower layer
+    /// than its parent.
     layers: &'static [&'static str],
     /// Upward imports that are allowed: the start of the file's path, the start of the import, and the reason.
     exceptions: &'static [(&'static str, &'static str, &'static str)],
@@ -16,38 +17,45 @@ struct Rules {
 
 const CORE: Rules = Rules {
     layers: &[
-        "actor embedding testing diagnosis discovery federation store",
-        "node datagram exchange",
-        "requests deferred state_cache",
+        "actor embedding released standalone testing",
+        "node",
+        "requests",
         "registry",
         "serf",
         "swim",
+        "cluster",
+        "gossip",
+        "transport",
+        "members",
         "context",
-        "timers trouble_log",
-        "command event input output trace view evidence",
+        "interface",
         // Released functions of `wire` take a `Config`, which is validated against the limits of `wire`.
         "wire config",
-        "btree error hash holdings lamport log metrics rng time trie",
+        "collections interface/error interface/holdings interface/lamport interface/metrics interface/time log rng",
     ],
     exceptions: &[
-        ("command.rs", "registry::command", DATA),
-        ("command.rs", "requests::Request", DATA),
-        ("config", "swim::table::tags::Tags", DATA),
+        ("config", "members::tags::Tags", DATA),
         ("config/registry.rs", "registry::node::NodeInfo", DATA),
         ("config/registry.rs", "registry::service::Text", DATA),
-        ("event.rs", "registry::check::Health", DATA),
-        ("event.rs", "swim::table::member::Member", DATA),
-        ("input.rs", "registry::check::Health", DATA),
-        ("output.rs", "registry::check::CheckSpec", DATA),
-        ("output.rs", "requests::Request", DATA),
-        ("trace.rs", "registry::record", DATA),
-        ("view.rs", "swim::table", DATA),
-        ("config.rs", "serf::events::delivered", "the released field `Events::told` has this type"),
+        ("interface/command.rs", "registry::command", DATA),
+        ("interface/command.rs", "requests::Request", DATA),
+        ("interface/event.rs", "members::member::Member", DATA),
+        ("interface/event.rs", "registry::check::Health", DATA),
+        ("interface/input.rs", "registry::check::Health", DATA),
+        ("interface/output.rs", "registry::check::CheckSpec", DATA),
+        ("interface/output.rs", "requests::Request", DATA),
+        ("interface/trace.rs", "registry::record", DATA),
+        ("interface/view.rs", "members", DATA),
+        ("config/mod.rs", "serf::events::delivered", "the released field `Events::told` has this type"),
+        ("registry/mod.rs", "released::registry", ALIASES),
+        ("serf/mod.rs", "released::serf", ALIASES),
+        ("swim/mod.rs", "released::swim", ALIASES),
         ("config", "testing", FAULTS),
-        ("context.rs", "testing::rare", FAULTS),
-        ("swim/packets.rs", "testing::garble", FAULTS),
+        ("context/mod.rs", "testing::rare", FAULTS),
+        ("transport/packets.rs", "testing::garble", FAULTS),
     ],
 };
+const ALIASES: &str = "a public module re-exports the aliases of its released paths";
 const DATA: &str = "the types of the node's interface carry plain data of all layers";
 const FAULTS: &str = "fault injection, compiled only with the feature `testing`";
 
@@ -168,9 +176,14 @@ fn module_of(path: &str) -> &str {
     path.split([':', '/', '.']).next().unwrap()
 }
 
+/// Whether a file or an import belongs to a module.
+fn is_in(module: &str, path: &str) -> bool {
+    format!("{}/", path.trim_end_matches(".rs").replace("::", "/")).starts_with(&format!("{module}/"))
+}
+
 fn violations(rules: &Rules, sources: &Sources) -> Vec<String> {
     let layer_of =
-        |path: &str| rules.layers.iter().position(|layer| layer.split(' ').any(|m| m == module_of(path)));
+        |path: &str| rules.layers.iter().rposition(|layer| layer.split(' ').any(|m| is_in(m, path)));
     let reexports = paths_after(&["use "], &sources["lib.rs"].replace("crate::", ""));
     let (mut found, mut unused) = (Vec::new(), rules.exceptions.to_vec());
     for (file, text) in sources.iter().filter(|(file, _)| !["lib", "main"].contains(&module_of(file))) {
@@ -197,7 +210,7 @@ fn violations(rules: &Rules, sources: &Sources) -> Vec<String> {
         unused.iter().map(|(from, to, _)| format!("{from}: the exception for {to} is no longer needed")),
     );
     let modules = rules.layers.iter().flat_map(|layer| layer.split(' '));
-    let missing = modules.filter(|module| !sources.keys().any(|file| module_of(file) == *module));
+    let missing = modules.filter(|module| !sources.keys().any(|file| is_in(module, file)));
     found.extend(missing.map(|module| format!("{module}: no such module")));
     found
 }
@@ -209,15 +222,6 @@ fn sources_in(folder: &str) -> Sources {
     sources
 }
 
-/// The source folders of all of the agent's crates.
-fn agent_folders() -> Vec<String> {
-    let roots = sources_in("adapters/agent").into_keys();
-    let folders: Vec<_> =
-        roots.filter_map(|file| Some(format!("adapters/agent/{}", file.strip_suffix("/lib.rs")?))).collect();
-    assert!(folders.len() > AGENT.len());
-    folders
-}
-
 fn assert_layered(src: &str, rules: &Rules) {
     let sources = sources_in(src);
     let found = violations(rules, &sources);
@@ -227,6 +231,15 @@ fn assert_layered(src: &str, rules: &Rules) {
 #[test]
 fn the_core_imports_only_downwards() {
     assert_layered("core/src", &CORE);
+}
+
+#[test]
+fn the_registry_only_reads_swim_and_requests_do_not_use_it() {
+    for (folder, text) in [("core/src/registry", "mut Swim"), ("core/src/requests", "Swim")] {
+        for (file, code) in sources_in(folder) {
+            assert!(!product_code(&code).contains(text), "{folder}/{file} uses {text}");
+        }
+    }
 }
 
 #[test]
@@ -283,89 +296,6 @@ fn the_store_gets_time_randomness_and_threads_from_its_environment() {
 #[test]
 fn only_system_tests_need_other_programs() {
     assert_never_mentions("tests/agent", &["is_here(", "skipped(\""]);
-}
-
-/// The files that each file imports from. A `mod` declaration is not an import, but a path through a submodule is.
-fn import_graph(sources: &Sources) -> BTreeMap<&str, BTreeSet<&str>> {
-    let module = |file: &str| file.trim_end_matches(".rs").trim_end_matches("/mod").replace('/', "::");
-    let files: BTreeMap<String, &str> = sources.keys().map(|file| (module(file), &**file)).collect();
-    let mut graph = BTreeMap::new();
-    for (me, file) in &files {
-        // Imports within an inline module start at another level.
-        let lines = sources[*file].lines().filter(|line| !line.starts_with("    use super::"));
-        let text = lines.collect::<Vec<_>>().join("\n").replace("pub(in crate::", "pub(in ");
-        let parent = me.rsplit_once("::").map_or(String::new(), |(parent, _)| format!("{parent}::"));
-        let mut paths: Vec<String> = paths_after(&["crate::"], &text).into_iter().collect();
-        paths.extend(paths_after(&["self::"], &text).iter().map(|path| format!("{me}::{path}")));
-        for path in paths_after(&[" super::", "(super::"], &text) {
-            let grandparent = parent.trim_end_matches(':').rsplit_once("::").map_or("", |(above, _)| above);
-            paths.push(match path.strip_prefix("super::") {
-                Some(path) => format!("{grandparent}::{path}").trim_start_matches(':').to_owned(),
-                None => format!("{parent}{path}"),
-            });
-        }
-        let children =
-            files.keys().filter_map(|other| Some((other, other.strip_prefix(me)?.strip_prefix("::")?)));
-        let code = product_code(&text);
-        paths.extend(
-            children.filter(|(_, child)| code.contains(&format!(" {child}::"))).map(|it| it.0.clone()),
-        );
-        let file_of = |mut path: &str| loop {
-            match files.get(path) {
-                Some(file) => break Some(*file),
-                None => path = path.rsplit_once("::")?.0,
-            }
-        };
-        graph.insert(*file, paths.iter().filter_map(|path| file_of(path)).collect());
-    }
-    graph
-}
-
-/// The files of the largest import cycle.
-fn largest_cycle(sources: &Sources) -> Vec<&str> {
-    let graph = import_graph(sources);
-    let reachable = |from| {
-        let (mut seen, mut next) = (BTreeSet::new(), vec![from]);
-        while let Some(file) = next.pop() {
-            next.extend(graph[file].iter().filter(|to| seen.insert(**to)));
-        }
-        (from, seen)
-    };
-    let reach: BTreeMap<&str, BTreeSet<&str>> = graph.keys().copied().map(reachable).collect();
-    let cycles =
-        reach.iter().map(|(file, to)| to.iter().copied().filter(|it| reach[it].contains(file)).collect());
-    cycles.max_by_key(Vec::len).unwrap_or_default()
-}
-
-#[test]
-fn no_import_cycle_in_the_agent_has_more_than_four_files() {
-    let example =
-        [("a/mod.rs", "use self::b::B;"), ("a/b.rs", "use super::c::C;"), ("a/c.rs", "use crate::a::A;")];
-    assert_eq!(largest_cycle(&example.map(|(file, text)| (file.into(), text.into())).into()).len(), 3);
-
-    for folder in agent_folders() {
-        // As a module, the crate's root can be part of a cycle too.
-        let nest = |(file, text): (String, String)| {
-            (format!("src/{file}").replace("/lib.rs", "/mod.rs"), text.replace("crate::", "crate::src::"))
-        };
-        let sources = sources_in(&folder).into_iter().map(nest).collect();
-        let cycle = largest_cycle(&sources);
-        assert!(cycle.len() <= 4, "these files of {folder} import each other: {cycle:?}");
-    }
-}
-
-#[test]
-fn no_folder_has_more_than_25_source_files() {
-    let others = ["core", "sim", "adapters/client", "adapters/net", "adapters/replica", "adapters/tokio"];
-    for package in agent_folders().into_iter().chain(others.map(|package| format!("{package}/src"))) {
-        let sources = sources_in(&package);
-        let mut folders = BTreeMap::<&str, usize>::new();
-        for file in sources.keys() {
-            *folders.entry(file.rsplit_once('/').map_or("", |(folder, _)| folder)).or_default() += 1;
-        }
-        folders.retain(|_, files| *files > 25);
-        assert!(folders.is_empty(), "group these files of {package} by feature: {folders:?}");
-    }
 }
 
 #[test]

@@ -16,8 +16,8 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
+use crate::members::tags::Tags;
 use crate::serf::events::delivered::DeliveredEvents;
-use crate::swim::table::tags::Tags;
 
 pub use self::registry::Registry;
 pub use self::requests::Requests;

@@ -9,7 +9,7 @@ use super::{
     Awareness, Config, Events, Gossip, Leave, Members, Packet, Probe, PushPull, Queries, Queues, Registry,
     Requests, Security, Stream, Suspicion,
 };
-use crate::swim::table::tags::Tags;
+use crate::members::tags::Tags;
 
 const fn ms(n: u64) -> Duration {
     Duration::from_millis(n)

@@ -1,16 +1,19 @@
 //! State that all parts of a node share: current time, RNG, timers and output queue.
 
+pub(crate) mod notice;
 pub(crate) mod timers;
 pub(crate) mod trouble_log;
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 use core::net::SocketAddr;
 
 use bytes::Bytes;
 
 use crate::config::Config;
+use crate::context::notice::Notice;
 use crate::context::timers::Timers;
 use crate::context::trouble_log::TroubleLog;
 use crate::interface::command::{CommandError, Reply, Token};
@@ -47,6 +50,7 @@ pub(crate) struct Context {
     /// Nodes of one process may share it: the name, the address and the tags in it can be those of another one.
     pub(crate) config: Arc<Config>,
     pub(crate) outputs: VecDeque<Output>,
+    pub(crate) notices: Vec<Notice>,
     /// What is being handled, for the trace.
     pub(crate) cause: Cause,
     pub(crate) trouble_log: TroubleLog,
@@ -73,6 +77,7 @@ impl Context {
             metrics: Metrics::default(),
             cause: Cause::Timer,
             outputs: VecDeque::new(),
+            notices: Vec::new(),
             refusals_queued: 0,
             trouble_log: TroubleLog::default(),
         }

@@ -15,8 +15,8 @@ use crate::interface::command::JoinFailure;
 use crate::interface::error::Refused;
 use crate::interface::lamport::LamportTime;
 use crate::interface::time::Time;
+use crate::members::member::Member;
 use crate::registry::check::Health;
-use crate::swim::table::member::Member;
 
 /// A notification for the application.
 #[derive(Clone, Debug, PartialEq)]

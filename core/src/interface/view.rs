@@ -7,8 +7,8 @@ use core::iter::FusedIterator;
 
 use crate::collections::hash::{self, name_hash};
 use crate::collections::trie::{self, Pool, Trie};
-use crate::swim::table::member::{Member, Status};
-use crate::swim::table::version_counts::VersionCounts;
+use crate::members::member::{Member, Status};
+use crate::members::version_counts::VersionCounts;
 
 /// An immutable snapshot of a node's member list. Cloning takes constant time.
 ///
@@ -314,7 +314,7 @@ mod tests {
     use super::View;
     use crate::collections::trie::Record as _;
     use crate::interface::lamport::LamportTime;
-    use crate::swim::table::member::{Identity, Member, State, Status, Versions};
+    use crate::members::member::{Identity, Member, State, Status, Versions};
 
     fn identity(name: &str) -> Identity {
         let addr = SocketAddr::from(([10, 0, 0, 1], 7946));

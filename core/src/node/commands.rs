@@ -4,15 +4,16 @@ use alloc::sync::Arc;
 
 use crate::context::timers::Key;
 use crate::context::{Context, reply};
+use crate::gossip::random::Class;
 use crate::interface::command::{Command, CommandError, Reply, Token};
 use crate::interface::trace::Cause;
 use crate::node::Node;
 use crate::registry::command::{RegistryCommand, RegistryError};
 use crate::requests::RequestError;
 use crate::serf::Leaving;
+use crate::serf::members::tags::edited_tags;
 use crate::swim::joining::first_attempt::is_in_first_attempt;
 use crate::swim::joining::join_table::JoinRequest;
-use crate::swim::spreading::gossip::Class;
 
 impl Node {
     pub(super) fn on_command(&mut self, token: Token, command: Command) {
@@ -23,13 +24,29 @@ impl Node {
         if needs_clocks(&self.cx, &command) && (self.awaits_clocks() || self.deferred.holds_commands()) {
             return self.deferred.hold(&mut self.cx, token, command);
         }
-        let Node { cx, config, swim, serf, registry, requests, deferred, .. } = self;
+        let Node { cx, config, cluster, swim, serf, registry, requests, deferred, .. } = self;
         let result = match command {
             Command::Join { addresses, replay } => {
-                return or_reply(cx, token, |cx| swim.join(cx, JoinRequest::join(token, replay), &addresses));
+                return or_reply(cx, token, |cx| {
+                    swim.join(
+                        cx,
+                        &cluster.members,
+                        &mut cluster.transport,
+                        JoinRequest::join(token, replay),
+                        &addresses,
+                    )
+                });
             }
             Command::Rejoin { addresses } => {
-                return or_reply(cx, token, |cx| swim.join(cx, JoinRequest::rejoin(token), &addresses));
+                return or_reply(cx, token, |cx| {
+                    swim.join(
+                        cx,
+                        &cluster.members,
+                        &mut cluster.transport,
+                        JoinRequest::rejoin(token),
+                        &addresses,
+                    )
+                });
             }
             Command::Seek(seeds) => {
                 if !swim.has_seeds(&seeds.addresses) {
@@ -40,49 +57,74 @@ impl Node {
             }
             Command::Leave => return self.leave(token),
             Command::AnnounceRestart => {
-                registry.iter_mut().for_each(|it| it.flush_batches(cx, swim));
-                swim.announce_restart(cx);
+                registry.iter_mut().for_each(|it| it.flush_batches(cx, cluster));
+                swim.announce_restart(cx, cluster);
                 if cx.timers.is_set(&Key::Heartbeat) {
                     // The next run then knows its exact downtime.
                     cx.timers.set(Key::Heartbeat, cx.now);
                 }
-                return deferred.until_sent(cx, swim, token, &[Class::Member]);
+                return deferred.until_sent(cx, &cluster.members, token, &[Class::Member]);
             }
-            Command::ForceLeave { node, prune } => return serf.force_leave(cx, swim, token, &node, prune),
-            Command::Remove { node, prune } => return serf.remove(cx, swim, token, &node, prune),
+            Command::ForceLeave { node, prune } => {
+                return serf.force_leave(cx, cluster, swim, token, &node, prune);
+            }
+            Command::Remove { node, prune } => return serf.remove(cx, cluster, swim, token, &node, prune),
             Command::Announce { name, payload, coalesce, within } => {
-                return serf.send_tracked_event(cx, swim, token, (&name, &payload, coalesce), within);
+                return serf.send_tracked_event(
+                    cx,
+                    cluster,
+                    swim,
+                    token,
+                    (&name, &payload, coalesce),
+                    within,
+                );
             }
-            Command::Examine => return serf.examine(cx, swim, token),
+            Command::Examine => return serf.examine(cx, cluster, swim, token),
             Command::UserEvent { name, payload, coalesce } => {
-                match serf.issue_event(cx, swim, &name, &payload, coalesce) {
-                    Ok(_) => return deferred.until_sent(cx, swim, token, &[Class::Event, Class::Query]),
+                match serf.issue_event(cx, cluster, swim, &name, &payload, coalesce) {
+                    Ok(_) => {
+                        return deferred.until_sent(
+                            cx,
+                            &cluster.members,
+                            token,
+                            &[Class::Event, Class::Query],
+                        );
+                    }
                     Err(error) => Err(error),
                 }
             }
-            Command::Query(params) => return serf.command_query(cx, swim, token, &params),
-            Command::Respond { id, payload } => serf.respond(cx, swim, id, &payload),
-            Command::Decline { id } => serf.decline(cx, swim, id),
+            Command::Query(params) => return serf.command_query(cx, cluster, swim, token, &params),
+            Command::Respond { id, payload } => serf.respond(cx, cluster, swim, id, &payload),
+            Command::Decline { id } => serf.decline(cx, cluster, swim, id),
             Command::UpdateTags { delete, set, replace } => {
-                return or_reply(cx, token, |cx| serf.update_tags(cx, swim, token, delete, set, replace));
+                let tags = edited_tags(&cluster.members.local.tags, delete, set, replace);
+                return or_reply(cx, token, |cx| serf.update_tags(cx, cluster, swim, token, tags));
             }
             Command::ReportMissing => {
-                serf.report_missing(cx, swim);
+                serf.report_missing(cx, &mut cluster.members);
                 Ok(Reply::Done)
             }
             Command::Advertise(addr) => {
-                swim.set_addr(cx, addr);
-                serf.reconnect_now(cx, swim);
+                swim.set_addr(cx, cluster, addr);
+                serf.reconnect_now(cx, &cluster.members, &mut cluster.transport);
                 Ok(Reply::Done)
             }
-            Command::Keys(keys) => return serf.command_keys(cx, swim, token, &keys),
+            Command::Keys(keys) => return serf.command_keys(cx, cluster, swim, token, &keys),
             Command::Encrypt(encryption) => {
-                let done = swim.packets.encrypt(cx, &encryption);
+                let done = cluster.transport.packets.encrypt(cx, &encryption);
                 Arc::make_mut(config).security.clone_from(&cx.config.security);
                 done
             }
             Command::Registry(command) => match registry {
-                Some(registry) => return registry.on_command(cx, swim, token, *command),
+                Some(registry) => {
+                    return registry.on_command(
+                        cx,
+                        &cluster.members,
+                        &mut cluster.transport,
+                        token,
+                        *command,
+                    );
+                }
                 None => Err(CommandError::Registry(RegistryError::Off)),
             },
             Command::SetProperty { key, value } => match registry {
@@ -94,7 +136,9 @@ impl Node {
                 None => Err(CommandError::Registry(RegistryError::Off)),
             },
             Command::Request(command) => match requests {
-                Some(requests) => return requests.on_command(cx, swim, token, command),
+                Some(requests) => {
+                    return requests.on_command(cx, &cluster.members, &mut cluster.transport, token, command);
+                }
                 None => Err(CommandError::Request(RequestError::Off)),
             },
         };
@@ -111,7 +155,7 @@ impl Node {
             return;
         }
         for (token, command) in self.deferred.take_commands() {
-            if self.serf.leaving != Leaving::No && !self.swim.others_alive() {
+            if self.serf.leaving != Leaving::No && !self.cluster.members.others_alive() {
                 reply(&mut self.cx, token, Err(CommandError::SendAfterLeave));
             } else {
                 self.on_command(token, command);
@@ -129,8 +173,10 @@ impl Node {
             }
             _ if leaving.has_left() && publishes(command) => Err(CommandError::SendAfterLeave),
             // An alive message would undo the leave.
-            Command::UpdateTags { .. } if self.swim.leaving => Err(CommandError::SendAfterLeave),
-            _ if self.swim.own_name.is_lost() && publishes(command) => {
+            Command::UpdateTags { .. } if self.cluster.members.local.is_leaving() => {
+                Err(CommandError::SendAfterLeave)
+            }
+            _ if self.cluster.members.local.has_lost_name() && publishes(command) => {
                 Err(CommandError::NameTaken { name: self.config.name.clone(), contacted: 0 })
             }
             _ => Ok(()),

@@ -2,14 +2,15 @@
 
 use core::net::SocketAddr;
 
+use crate::gossip::random::Class;
 use crate::interface::error::{Malformed, Refusal};
 use crate::interface::trace::Cause;
+use crate::members::claim::{Accusation, AliveClaim};
 use crate::node::Node;
 use crate::swim::claims::admission::allowed;
+use crate::swim::claims::refutations::send_refutations;
 use crate::swim::owned;
-use crate::swim::spreading::gossip::Class;
-use crate::swim::table::claim::{Accusation, AliveClaim};
-use crate::wire::digest;
+use crate::wire::digest::{self, Digest};
 use crate::wire::message::{Alive, Dead, Flag, Message, Suspect, malformed};
 use crate::wire::packet;
 use crate::wire::serf_message::{Join, Leave, Query, QueryResponse, Relay, SerfType, UserEvent};
@@ -22,18 +23,18 @@ impl Node {
             return;
         }
         self.cx.cause = Cause::Packet(from);
-        self.swim.own_claim_received = false;
-        self.swim.rings.begin_packet();
+        self.swim.begin_packet();
+        self.cluster.gossip.rings.begin_packet();
         let limits = self.cx.config.packet.clone();
         // Borrowed for the length of this packet, so that its messages may change the node.
-        let scratch = self.swim.packets.scratch();
+        let scratch = self.cluster.transport.packets.scratch();
         let mut plain = core::mem::take(&mut scratch.plain);
         let mut opener = core::mem::take(&mut scratch.opener);
-        match packet::unwrap(payload, &self.cx.config, self.swim.packets.keyring(), &mut plain) {
+        match packet::unwrap(payload, &self.cx.config, self.cluster.transport.packets.keyring(), &mut plain) {
             Ok(message) => {
                 // A decrypted message lies in another buffer.
                 let sealed = !payload.as_ptr_range().contains(&message.as_ptr());
-                self.swim.packets.record_encryption(from, sealed);
+                self.cluster.transport.packets.record_encryption(from, sealed);
                 opener.expand(message, &limits, |message| match message {
                     Ok(message) => self.on_message(from, message),
                     Err(refusal) => self.cx.refuse(from, refusal),
@@ -43,36 +44,40 @@ impl Node {
         }
         plain.clear();
         plain.shrink_to(crate::wire::limits::SCRATCH_KEEP);
-        let scratch = self.swim.packets.scratch();
+        let scratch = self.cluster.transport.packets.scratch();
         (scratch.plain, scratch.opener) = (plain, opener);
-        self.swim.send_refutations(&mut self.cx);
+        send_refutations(&mut self.cx, &mut self.cluster.transport);
     }
 
     /// One message of a packet, its type byte first.
     fn on_message(&mut self, from: SocketAddr, bytes: &[u8]) {
-        self.swim.rings.begin_message();
+        self.cluster.gossip.rings.begin_message();
         let message = match Message::decode(bytes) {
             Ok(message) => message,
             Err(refusal) => return self.cx.refuse(from, refusal),
         };
-        let Node { cx, swim, serf, .. } = self;
+        let Node { cx, cluster, swim, serf, .. } = self;
         match message {
             Message::Ping(ping) => {
-                swim.on_ping(cx, from, &ping, serf.ack_payload().as_slice().as_flattened())
+                swim.on_ping(cx, cluster, from, &ping, serf.ack_payload().as_slice().as_flattened())
             }
-            Message::IndirectPing(request) => swim.on_indirect_ping(cx, from, &request),
+            Message::IndirectPing(request) => swim.on_indirect_ping(cx, cluster, from, &request),
             Message::Ack(ack) => {
-                if let Some(trip) = swim.on_ack(cx, from, ack.seq) {
+                if let Some(trip) = swim.on_ack(cx, cluster, from, ack.seq) {
                     serf.on_round_trip(cx, from, &trip, ack.payload);
                 }
             }
             Message::Nack(nack) => swim.on_nack(from, nack.seq),
             Message::Alive(alive) => self.on_alive(from, &alive, Flag::of(bytes)),
             Message::Suspect(Suspect { node, from, incarnation }) => {
-                swim.apply_suspect(cx, &Accusation { node, from, incarnation, flag: Flag::of(bytes) });
+                swim.apply_suspect(
+                    cx,
+                    cluster,
+                    &Accusation { node, from, incarnation, flag: Flag::of(bytes) },
+                );
             }
             Message::Dead(Dead { node, from, incarnation }) => {
-                swim.apply_dead(cx, &Accusation::new(node, from, incarnation), None);
+                swim.apply_dead(cx, cluster, &Accusation::new(node, from, incarnation), None);
             }
             Message::User(body) => self.on_user_message(from, body, bytes),
         }
@@ -96,8 +101,25 @@ impl Node {
             versions,
             is_restarting: flag == Some(Flag::Restart),
         };
-        self.swim.own_claim_received |= *claim.name == *self.swim.me && claim.addr == self.swim.addr;
-        self.swim.apply_alive(&mut self.cx, from, &claim);
+        self.swim.note_own_claim(&self.cluster.members, &claim);
+        self.swim.apply_alive(&mut self.cx, &mut self.cluster, from, &claim);
+    }
+
+    fn on_digest(&mut self, from: SocketAddr, body: &[u8]) {
+        let Node { cx, cluster, swim, serf, .. } = self;
+        if !cx.config.gossip.rings {
+            return cx.refuse(from, Refusal::UnknownSerfType(digest::TYPE));
+        }
+        match Digest::decode(body) {
+            // Before its first push/pull this node cannot recognize old events. Later digests repeat the IDs.
+            Ok(Digest::Have { .. }) if swim.awaits_first_state(&cluster.members) => {}
+            Ok(digest) => {
+                cluster.gossip.on_digest(cx, &cluster.members, &mut cluster.transport, &digest, |name| {
+                    serf.round_trip(name)
+                })
+            }
+            Err(error) => cx.refuse(from, malformed("digest", error)),
+        }
     }
 
     /// Handles a Serf message. `encoded` includes the type byte of user data, and is rebroadcast unchanged.
@@ -107,36 +129,34 @@ impl Node {
             None => return self.cx.refuse(from, malformed("user message", Malformed::Empty)),
         };
         if first == digest::TYPE {
-            return self.swim.on_digest(&mut self.cx, from, body, |name| self.serf.round_trip(name));
+            return self.on_digest(from, body);
         }
         let Some(kind) = SerfType::from_u8(first) else {
             return self.cx.refuse(from, Refusal::UnknownSerfType(first));
         };
-        let Node { cx, swim, serf, registry, .. } = self;
+        let Node { cx, cluster, swim, serf, registry, .. } = self;
         let handled = match kind {
-            SerfType::Leave => {
-                Leave::decode(body).map(|leave| (Class::Intent, serf.on_leave_intent(cx, swim, &leave)))
-            }
-            SerfType::Join => {
-                Join::decode(body).map(|join| (Class::Intent, serf.on_join_intent(cx, swim, &join)))
-            }
+            SerfType::Leave => Leave::decode(body)
+                .map(|leave| (Class::Intent, serf.on_leave_intent(cx, cluster, swim, &leave))),
+            SerfType::Join => Join::decode(body)
+                .map(|join| (Class::Intent, serf.on_join_intent(cx, &mut cluster.members, &join))),
             // During a join, gossip may overtake the push/pull reply that separates old events from new ones. Events
             // are ignored until then; new ones are sent again.
-            SerfType::UserEvent => UserEvent::decode(body)
-                .map(|event| (Class::Event, !swim.awaits_first_state() && serf.on_user_event(cx, &event))),
-            SerfType::Query => {
-                Query::decode(body).map(|query| (Class::Query, serf.on_query(cx, swim, from, &query)))
-            }
+            SerfType::UserEvent => UserEvent::decode(body).map(|event| {
+                (Class::Event, !swim.awaits_first_state(&cluster.members) && serf.on_user_event(cx, &event))
+            }),
+            SerfType::Query => Query::decode(body)
+                .map(|query| (Class::Query, serf.on_query(cx, cluster, swim, from, &query))),
             SerfType::QueryResponse => QueryResponse::decode(body).map(|response| {
-                serf.on_response(cx, swim, &response);
+                serf.on_response(cx, cluster, swim, &response);
                 (Class::Query, false)
             }),
             SerfType::Relay => Relay::decode(body).map(|relay| {
-                serf.on_relay(cx, swim, from, &relay);
+                serf.on_relay(cx, cluster, swim, from, &relay);
                 (Class::Query, false)
             }),
             SerfType::Registry => match registry {
-                Some(registry) => return registry.on_gossip(cx, swim, from, body),
+                Some(registry) => return registry.on_gossip(cx, cluster, swim, from, body),
                 None => return cx.refuse(from, Refusal::UnknownSerfType(first)),
             },
             // These travel inside others.
@@ -150,8 +170,8 @@ impl Node {
             Err(error) => return cx.refuse(from, malformed(kind.as_str(), error)),
         };
         // A message too large for a packet came over a stream, and its sender distributes it.
-        if is_new && encoded.len() <= swim.message_max(cx) {
-            serf.broadcast(cx, swim, class, owned(encoded), None);
+        if is_new && encoded.len() <= cluster.transport.message_max(cx) {
+            serf.broadcast(cx, cluster, swim, class, owned(encoded), None);
         }
     }
 }

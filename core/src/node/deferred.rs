@@ -4,11 +4,13 @@ use alloc::boxed::Box;
 use alloc::format;
 use alloc::vec::Vec;
 
+use crate::cluster::Cluster;
 use crate::context::{Context, reply};
+use crate::gossip::random::Class;
 use crate::interface::command::{Command, CommandError, Reply, Token};
 use crate::interface::time::Time;
+use crate::members::table::Members;
 use crate::swim::Swim;
-use crate::swim::spreading::gossip::Class;
 
 /// Maximum number of commands that wait for a join.
 const HELD_MAX: usize = 1024;
@@ -36,11 +38,11 @@ impl Deferred {
     pub(crate) fn until_sent(
         &mut self,
         cx: &mut Context,
-        swim: &Swim,
+        members: &Members,
         token: Token,
         classes: &'static [Class],
     ) {
-        if swim.others_alive() {
+        if members.others_alive() {
             self.0.push(DeferredReply::Update { token, classes, until: cx.now + cx.config.gossip.interval });
         } else {
             reply(cx, token, Ok(Reply::Done));
@@ -91,12 +93,12 @@ impl Deferred {
     }
 
     /// Sends the replies that are due.
-    pub(crate) fn settle(&mut self, cx: &mut Context, swim: &Swim) {
-        let is_name_settled = !swim.is_name_contested();
+    pub(crate) fn settle(&mut self, cx: &mut Context, cluster: &Cluster, swim: &Swim) {
+        let is_name_settled = !swim.is_name_contested(&cluster.members);
         self.0.retain(|waiting| {
             let (is_due, token, answer) = match waiting {
                 DeferredReply::Update { token, classes, until } => {
-                    (swim.has_sent(classes) || *until <= cx.now, *token, Reply::Done)
+                    (cluster.gossip.has_sent(classes) || *until <= cx.now, *token, Reply::Done)
                 }
                 DeferredReply::Join { token, reply } => (is_name_settled, *token, reply.clone()),
                 DeferredReply::Held { .. } => return true,

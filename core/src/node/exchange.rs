@@ -18,7 +18,8 @@ use crate::interface::output::StreamAction;
 use crate::interface::trace::Cause;
 use crate::node::Node;
 use crate::requests::is_request;
-use crate::swim::joining::streams::Purpose;
+use crate::swim::joining::reconnect::is_own_cluster;
+use crate::transport::streams::Purpose;
 use crate::wire::frame::{self, Frame, Side, StreamMessage, StreamRefusal};
 use crate::wire::message::{Ack, ErrorMessage, MessageType, Ping, Source};
 
@@ -26,18 +27,20 @@ impl Node {
     pub(crate) fn on_stream(&mut self, id: StreamId, event: StreamEvent<'_>) {
         if let StreamEvent::Accepted { from } = event {
             self.cx.cause = Cause::Stream(from);
-            return self.swim.accept(&mut self.cx, id, from);
+            return self.cluster.transport.accept(&mut self.cx, id, from);
         }
-        let Some(stream) = self.swim.streams.get_mut(id) else { return };
+        let Some(stream) = self.cluster.transport.streams.get_mut(id) else { return };
         self.cx.cause = Cause::Stream(stream.peer);
         match event {
             StreamEvent::Connected => self.on_connected(id),
             StreamEvent::Data(data) => self.on_stream_data(id, data),
-            StreamEvent::Refused(reason) => self.swim.end_failed_stream(&mut self.cx, id, reason, true),
+            StreamEvent::Refused(reason) => {
+                self.swim.end_failed_stream(&mut self.cx, &mut self.cluster, id, reason, true)
+            }
             StreamEvent::Failed(reason) => {
                 // Drivers that predate `Refused` report a closed port only in the text.
                 let refused = reason.ends_with("refused") || reason.contains("Connection refused");
-                self.swim.end_failed_stream(&mut self.cx, id, reason, refused);
+                self.swim.end_failed_stream(&mut self.cx, &mut self.cluster, id, reason, refused);
             }
             StreamEvent::Closed => self.on_stream_closed(id),
             StreamEvent::Accepted { .. } => {}
@@ -46,28 +49,30 @@ impl Node {
 
     /// Sends the first message on a stream that this node dialled.
     fn on_connected(&mut self, id: StreamId) {
-        let Some(stream) = self.swim.streams.current(id) else { return };
+        let Some(stream) = self.cluster.transport.streams.current(id) else { return };
         stream.is_connected = true;
         match &stream.purpose {
             Purpose::Accepted => {}
-            purpose if self.swim.leaving && purpose.join().is_some() => {
-                self.swim.stream_failed(&mut self.cx, id, "this node has left");
+            purpose if self.cluster.members.local.is_leaving() && purpose.join().is_some() => {
+                self.swim.stream_failed(&mut self.cx, &mut self.cluster, id, "this node has left");
             }
             Purpose::Ping { seq, node } => {
                 let (seq, mut message) = (*seq, Vec::new());
-                let me = self.swim.me.clone();
-                let source = Source::new(self.swim.addr, &me);
+                let me = self.cluster.members.local.name.clone();
+                let source = Source::new(self.cluster.members.local.addr, &me);
                 Ping { seq, node, source }.encode(&mut message);
                 self.send_message(id, &message, Side::Dialled);
                 self.swim.on_stream_trial(&mut self.cx, seq, StreamTrial::Unanswered);
             }
             Purpose::Registry => {
-                let Node { cx, swim, registry, .. } = self;
-                registry.iter_mut().for_each(|it| it.on_connected(cx, swim, id));
+                let Node { cx, cluster, registry, .. } = self;
+                registry.iter_mut().for_each(|it| it.on_connected(cx, &cluster.transport, id));
             }
             Purpose::Request => {
-                let Node { cx, swim, requests, .. } = self;
-                requests.iter_mut().for_each(|it| it.on_connected(cx, swim, id));
+                let Node { cx, cluster, requests, .. } = self;
+                requests
+                    .iter_mut()
+                    .for_each(|it| it.on_connected(cx, &cluster.members, &cluster.transport, id));
             }
             Purpose::Transfer => {
                 if let Some(message) = self.serf.transferred(id) {
@@ -77,7 +82,7 @@ impl Node {
             Purpose::PortCheck(name) => {
                 let name = name.clone();
                 self.swim.on_port_open(&name);
-                self.swim.drop_stream(&mut self.cx, id);
+                self.cluster.transport.drop_stream(&mut self.cx, id);
             }
             Purpose::Identify(_) => {
                 let mut message = Vec::new();
@@ -86,7 +91,7 @@ impl Node {
             }
             Purpose::Sync => self.send_state(id, false, Side::Dialled, None),
             Purpose::Return => {
-                let departed = self.swim.come_back();
+                let departed = self.swim.come_back(&mut self.cluster.members);
                 let message = self.own_state(false, departed.as_ref(), &[]);
                 self.send_message(id, &message, Side::Dialled);
             }
@@ -96,13 +101,13 @@ impl Node {
 
     /// Whether the other side of a stream encrypts, as far as is known.
     fn is_encrypted(&mut self, id: StreamId) -> bool {
-        let Some(stream) = self.swim.streams.get_mut(id) else { return false };
-        stream.decoder.is_sealed() || self.swim.packets.is_encrypting(stream.peer)
+        let Some(stream) = self.cluster.transport.streams.get_mut(id) else { return false };
+        stream.decoder.is_sealed() || self.cluster.transport.packets.is_encrypting(stream.peer)
     }
 
     fn send_message(&mut self, id: StreamId, message: &[u8], side: Side) {
         let sealed = self.is_encrypted(id);
-        let bytes = self.swim.packets.close_frame(&mut self.cx, message, side, sealed);
+        let bytes = self.cluster.transport.packets.close_frame(&mut self.cx, message, side, sealed);
         self.cx.stream(id, StreamAction::Send(bytes));
     }
 
@@ -121,22 +126,22 @@ impl Node {
 
     /// The next message of a stream, if it is complete with this piece.
     fn next_frame(&mut self, id: StreamId, data: &[u8], config: &Config) -> Option<Frame> {
-        let stream = self.swim.streams.get_mut(id)?;
+        let stream = self.cluster.transport.streams.get_mut(id)?;
         let before = stream.decoder.buffered();
-        let result = stream.decoder.feed(data, config, self.swim.packets.keyring());
+        let result = stream.decoder.feed(data, config, self.cluster.transport.packets.keyring());
         let after = stream.decoder.buffered();
         let (peer, side, sealed) = (stream.peer, stream.decoder.side(), stream.decoder.is_sealed());
-        self.swim.streams.account(before, after);
+        self.cluster.transport.streams.account(before, after);
         match result {
             Ok(Some(frame)) => {
                 // A dialled address is the peer's gossip address. If it refused plaintext, the next attempt is
                 // encrypted.
                 if side == Side::Dialled {
-                    self.swim.packets.record_encryption(peer, sealed);
+                    self.cluster.transport.packets.record_encryption(peer, sealed);
                 }
                 return Some(frame);
             }
-            Ok(None) if self.swim.streams.buffered() > config.stream.buffered_max => {
+            Ok(None) if self.cluster.transport.streams.buffered() > config.stream.buffered_max => {
                 let refusal = Refusal::Full("the memory for streams");
                 self.refuse_stream(id, StreamRefusal { refusal, reply: false });
             }
@@ -147,30 +152,40 @@ impl Node {
     }
 
     fn on_stream_closed(&mut self, id: StreamId) {
-        let Some(stream) = self.swim.streams.current(id) else { return };
+        let Some(stream) = self.cluster.transport.streams.current(id) else { return };
         if matches!(stream.purpose, Purpose::Transfer) {
             // The receiver closes the stream once it has the message.
-            self.swim.drop_stream(&mut self.cx, id);
-            return self.serf.on_transfer_over(&mut self.cx, &mut self.swim, id, false);
+            self.cluster.transport.drop_stream(&mut self.cx, id);
+            return self.serf.on_transfer_over(
+                &mut self.cx,
+                &self.cluster.members,
+                &mut self.cluster.transport,
+                id,
+                false,
+            );
         }
         let accepted = matches!(stream.purpose, Purpose::Accepted);
         let registry = matches!(stream.purpose, Purpose::Registry);
         let request = matches!(stream.purpose, Purpose::Request);
         match stream.decoder.finish() {
-            None if request => self.swim.stream_failed(&mut self.cx, id, "the stream was closed"),
+            None if request => {
+                self.swim.stream_failed(&mut self.cx, &mut self.cluster, id, "the stream was closed")
+            }
             None if registry => {
-                let Node { cx, swim, registry, .. } = self;
-                registry.iter_mut().for_each(|it| it.on_closed(cx, swim, id));
+                let Node { cx, cluster, registry, .. } = self;
+                registry
+                    .iter_mut()
+                    .for_each(|it| it.on_closed(cx, &mut cluster.members, &mut cluster.transport, id));
             }
             Some(refusal) => self.refuse_stream(id, refusal),
-            None if accepted => self.swim.drop_stream(&mut self.cx, id),
-            None => self.swim.stream_failed(&mut self.cx, id, NO_ANSWER),
+            None if accepted => self.cluster.transport.drop_stream(&mut self.cx, id),
+            None => self.swim.stream_failed(&mut self.cx, &mut self.cluster, id, NO_ANSWER),
         }
     }
 
     /// Refuses the input of a stream and fails the stream.
     pub(crate) fn refuse_stream(&mut self, id: StreamId, StreamRefusal { refusal, reply }: StreamRefusal) {
-        let Some(stream) = self.swim.streams.get_mut(id) else { return };
+        let Some(stream) = self.cluster.transport.streams.get_mut(id) else { return };
         let (peer, accepted) = (stream.peer, matches!(stream.purpose, Purpose::Accepted));
         let text = error_text(&refusal);
         self.cx.refuse(peer, refusal);
@@ -179,7 +194,7 @@ impl Node {
             ErrorMessage { error: &text }.encode(&mut message);
             self.send_message(id, &message, Side::Accepted);
         }
-        self.swim.stream_failed(&mut self.cx, id, &text);
+        self.swim.stream_failed(&mut self.cx, &mut self.cluster, id, &text);
     }
 
     /// Dispatches a complete stream message.
@@ -188,7 +203,7 @@ impl Node {
             Ok(message) => message,
             Err(refusal) => return self.refuse_stream(id, StreamRefusal { refusal, reply: false }),
         };
-        let Some(stream) = self.swim.streams.current(id) else { return };
+        let Some(stream) = self.cluster.transport.streams.current(id) else { return };
         let peer = stream.peer;
         match (stream.purpose.clone(), message) {
             (Purpose::Accepted, StreamMessage::PushPull(state)) => self.answer_push_pull(id, &state),
@@ -201,33 +216,39 @@ impl Node {
                     let refused = self.cx.metrics.refused;
                     self.on_user_message(peer, body, &encoded);
                     let good = self.cx.metrics.refused == refused;
-                    self.serf.on_arrived(&mut self.cx, &mut self.swim, &encoded, good);
+                    self.serf.on_arrived(&mut self.cx, &mut self.cluster, &mut self.swim, &encoded, good);
                 }
-                self.swim.drop_stream(&mut self.cx, id);
+                self.cluster.transport.drop_stream(&mut self.cx, id);
             }
             (Purpose::Accepted, StreamMessage::Registry(message)) => {
-                let Node { cx, swim, registry, requests, .. } = self;
+                let Node { cx, cluster, swim, registry, requests, .. } = self;
                 if let Some(requests) = requests.as_mut().filter(|_| is_request(message)) {
-                    return requests.on_open(cx, swim, id, message);
+                    return requests.on_open(cx, &cluster.members, &mut cluster.transport, id, message);
                 }
                 match registry {
-                    Some(registry) => registry.on_hello(cx, swim, id, message),
-                    None => swim.refuse_stream(cx, id, Refusal::UnknownType(MessageType::Registry as u8)),
+                    Some(registry) => registry.on_hello(cx, cluster, swim, id, message),
+                    None => cluster.transport.refuse_stream(
+                        cx,
+                        id,
+                        Refusal::UnknownType(MessageType::Registry as u8),
+                    ),
                 }
             }
             (Purpose::Registry, StreamMessage::Registry(message)) => {
-                let Node { cx, swim, registry, .. } = self;
-                registry.iter_mut().for_each(|it| it.on_frame(cx, swim, id, message));
+                let Node { cx, cluster, swim, registry, .. } = self;
+                registry.iter_mut().for_each(|it| it.on_frame(cx, cluster, swim, id, message));
             }
             (Purpose::Request, StreamMessage::Registry(message)) => {
-                let Node { cx, swim, requests, .. } = self;
-                requests.iter_mut().for_each(|it| it.on_frame(cx, swim, id, message));
+                let Node { cx, cluster, requests, .. } = self;
+                requests
+                    .iter_mut()
+                    .for_each(|it| it.on_frame(cx, &cluster.members, &mut cluster.transport, id, message));
             }
             (Purpose::Ping { seq, .. }, StreamMessage::Ack(ack)) => {
                 if ack.seq == seq {
-                    self.swim.on_stream_ack(&mut self.cx, seq);
+                    self.swim.on_stream_ack(&mut self.cx, &mut self.cluster.transport, seq);
                 }
-                self.swim.drop_stream(&mut self.cx, id);
+                self.cluster.transport.drop_stream(&mut self.cx, id);
             }
             (
                 Purpose::Sync
@@ -240,12 +261,20 @@ impl Node {
             (Purpose::Transfer, StreamMessage::PushPull(state)) => {
                 // A push/pull is always answered with the full state, although ours held only an event.
                 let is_member =
-                    self.swim.is_own_cluster(state.nodes.clone().filter_map(Result::ok), |_| None);
+                    is_own_cluster(&self.cluster.members, state.nodes.clone().filter_map(Result::ok), |_| {
+                        None
+                    });
                 if is_member && let Err(refusal) = self.merge(id, &state, None) {
                     self.cx.refuse(peer, refusal);
                 }
-                self.swim.drop_stream(&mut self.cx, id);
-                self.serf.on_transfer_over(&mut self.cx, &mut self.swim, id, false);
+                self.cluster.transport.drop_stream(&mut self.cx, id);
+                self.serf.on_transfer_over(
+                    &mut self.cx,
+                    &self.cluster.members,
+                    &mut self.cluster.transport,
+                    id,
+                    false,
+                );
             }
             (_, StreamMessage::Error(error)) => {
                 let refusal = Refusal::Remote(error.error.into());
@@ -259,14 +288,14 @@ impl Node {
     }
 
     fn answer_ping(&mut self, id: StreamId, ping: &Ping<'_>) {
-        if !ping.node.is_empty() && *ping.node != *self.swim.me {
-            let refusal = self.swim.not_this_node(ping.node);
+        if !ping.node.is_empty() && *ping.node != *self.cluster.members.local.name {
+            let refusal = self.cluster.members.not_this_node(ping.node);
             return self.refuse_stream(id, StreamRefusal { refusal, reply: false });
         }
         let mut message = Vec::new();
         Ack { seq: ping.seq, payload: &[] }.encode(&mut message);
         self.send_message(id, &message, Side::Accepted);
-        self.swim.drop_stream(&mut self.cx, id);
+        self.cluster.transport.drop_stream(&mut self.cx, id);
     }
 }
 

@@ -22,28 +22,32 @@ impl Node {
 
     /// Takes the steps that no longer have to wait. Called after each input during a leave.
     pub(super) fn advance_leave(&mut self) {
-        let Node { cx, swim, serf, registry, .. } = self;
+        let Node { cx, cluster, swim, serf, registry, .. } = self;
         if let Leaving::Joining(token) = serf.leaving {
-            if swim.is_being_introduced() && !bug!(cx, LeavesWhileJoining) {
+            if swim.is_being_introduced(&cluster.members, &cluster.transport) && !bug!(cx, LeavesWhileJoining)
+            {
                 return;
             }
             cx.timers.clear_tick(Tick::Leave);
-            if swim.own_name.is_in_doubt() || swim.own_name.is_lost() {
+            if cluster.members.local.is_name_in_doubt() || cluster.members.local.has_lost_name() {
                 // Peers would apply the leave to the member that holds the name.
                 let loses_writes = registry.as_ref().is_some_and(|it| it.has_writes());
                 let outcome = if loses_writes { LeaveOutcome::Unconfirmed } else { LeaveOutcome::Done };
-                return serf.leave_unannounced(cx, swim, token, outcome);
+                return serf.leave_unannounced(cx, &mut cluster.members, token, outcome);
             }
-            serf.announce_leave(cx, swim, token);
-            registry.iter_mut().for_each(|it| it.start_handover(cx, swim));
+            serf.announce_leave(cx, cluster, swim, token);
+            registry
+                .iter_mut()
+                .for_each(|it| it.start_handover(cx, &cluster.members, &mut cluster.transport));
         }
         let Some(registry) = registry else { return };
         match serf.leaving {
             Leaving::HandingOver(token) if registry.handover_outcome().is_some() => {
-                serf.announce_dead(cx, swim, token);
+                serf.announce_dead(cx, cluster, swim, token);
             }
             Leaving::Closing(token) => {
-                if let Some(outcome) = registry.finish_handover(cx, swim) {
+                if let Some(outcome) = registry.finish_handover(cx, &cluster.members, &mut cluster.transport)
+                {
                     serf.finish_leave(cx, token, outcome);
                 }
             }

@@ -15,9 +15,11 @@ use alloc::sync::Arc;
 use core::net::SocketAddr;
 use core::time::Duration;
 
+use crate::cluster::Cluster;
 use crate::config::Config;
 use crate::context::Context;
 use crate::context::timers::{Due, Key, Tick};
+use crate::gossip::random::Class;
 use crate::interface::command::Command;
 use crate::interface::error::{ConfigError, Misuse};
 use crate::interface::input::{Input, StreamEvent, WriteId};
@@ -26,6 +28,7 @@ use crate::interface::output::Output;
 use crate::interface::time::Time;
 use crate::interface::trace::Cause;
 use crate::interface::view::View;
+use crate::members::member::Status;
 use crate::node::deferred::Deferred;
 use crate::node::state_cache::StateCache;
 use crate::registry::Registry;
@@ -34,8 +37,8 @@ use crate::serf::Serf;
 use crate::serf::coordinates::coordinate::Coordinate;
 use crate::serf::restart::restore::Restored;
 use crate::swim::Swim;
-use crate::swim::spreading::gossip::Class;
-use crate::swim::table::member::Status;
+use crate::swim::claims::merge::on_forget;
+use crate::swim::joining::push_pull::{on_push_pull_tick, start_push_pull};
 
 /// Capacity of the output queue that an idle node retains: the outputs of one second.
 const IDLE_OUTPUTS_CAPACITY: usize = 2;
@@ -58,6 +61,7 @@ pub struct Node {
     /// Lent by the caller for the length of one input, so that equal states are encoded once.
     pub(crate) state_cache: Option<Box<StateCache>>,
     pub(crate) cx: Context,
+    pub(crate) cluster: Cluster,
     pub(crate) swim: Swim,
     pub(crate) serf: Serf,
     pub(crate) requests: Option<Box<Requests>>,
@@ -98,17 +102,25 @@ impl Node {
         let mut cx = Context::new(config.clone(), seed, now);
         let drawn = cx.rng.u64();
         let hash_seed = cx.config.hash_seed.unwrap_or(drawn);
-        let mut swim = Swim::new(&mut cx, hash_seed)?;
+        let mut cluster = Cluster::new(&mut cx, hash_seed)?;
+        let swim = Swim::new(&mut cx, &mut cluster.members, hash_seed);
         let serf = Serf::new(&mut cx, hash_seed, snapshot);
-        swim.is_new = !serf.was_member(&cx, snapshot);
-        let registry =
-            cx.config.registry.enabled.then(|| {
-                Box::new(Registry::new(&mut cx, swim.me.clone(), hash_seed, &snapshot.registrations))
-            });
+        if serf.was_member(&cx, snapshot) {
+            cluster.members.local.mark_joined();
+        }
+        let registry = cx.config.registry.enabled.then(|| {
+            Box::new(Registry::new(
+                &mut cx,
+                cluster.members.local.name.clone(),
+                hash_seed,
+                &snapshot.registrations,
+            ))
+        });
         let requests =
             (config.requests.enabled || config.requests.send_only).then(|| Box::new(Requests::new(&cx)));
         let deferred = Deferred::default();
-        let mut node = Node { cx, config, swim, serf, registry, requests, deferred, state_cache: None };
+        let mut node =
+            Node { cx, config, cluster, swim, serf, registry, requests, deferred, state_cache: None };
         node.deliver_notices();
         Ok(node)
     }
@@ -132,7 +144,7 @@ impl Node {
             return Err(Misuse::TimeWentBack);
         }
         if let Input::Stream { id, event: StreamEvent::Accepted { .. } } = input {
-            self.swim.streams.check_new(id)?;
+            self.cluster.transport.streams.check_new(id)?;
         }
         self.cx.now = now;
         if self.cx.timers.is_due(now) {
@@ -149,13 +161,21 @@ impl Node {
             Input::Timeout => {}
             Input::Datagram { from, payload } => self.on_datagram(from, payload),
             Input::Stream { id, event } => self.on_stream(id, event),
-            Input::Stalled(stalled) => self.swim.set_stalled(&mut self.cx, stalled),
+            Input::Stalled(stalled) => {
+                self.swim.set_stalled(&mut self.cx, &mut self.cluster.transport, stalled)
+            }
             Input::Command { token, command } => self.on_command(token, command),
-            Input::Resolved { id, result } => self.swim.on_resolved(&mut self.cx, id, result),
+            Input::Resolved { id, result } => self.swim.on_resolved(
+                &mut self.cx,
+                &self.cluster.members,
+                &mut self.cluster.transport,
+                id,
+                result,
+            ),
             Input::Persisted { id, result } => {
-                let Node { cx, swim, serf, registry, .. } = self;
+                let Node { cx, cluster, swim, serf, registry, .. } = self;
                 match (WriteId::from(id), registry) {
-                    (WriteId::Keyring(_), _) => serf.on_persisted(cx, swim, id, result),
+                    (WriteId::Keyring(_), _) => serf.on_persisted(cx, cluster, swim, id, result),
                     (WriteId::Events(number), _) => serf.on_events_noted(cx, number),
                     (WriteId::Registrations(number), Some(registry)) => {
                         registry.on_persisted(cx, number, &result);
@@ -167,9 +187,7 @@ impl Node {
                 self.swim.on_clock(&self.cx, time);
                 self.registry.iter_mut().for_each(|it| it.on_clock(&self.cx, time));
             }
-            Input::Network(network) => {
-                self.swim.diagnostic_probe.iter_mut().for_each(|it| it.network = network)
-            }
+            Input::Network(network) => self.swim.on_network(network),
             Input::CheckResult { id, status, output } => {
                 if let Some(registry) = &mut self.registry {
                     registry.on_result(&mut self.cx, id, status, &output);
@@ -186,7 +204,7 @@ impl Node {
                 self.release_held_commands();
             }
             if let Some(requests) = &mut self.requests {
-                requests.start_waiting(&mut self.cx, &mut self.swim);
+                requests.start_waiting(&mut self.cx, &self.cluster.members, &mut self.cluster.transport);
             }
             if !self.cx.timers.is_due(now) {
                 break;
@@ -194,7 +212,7 @@ impl Node {
             self.run_due();
         }
         if !self.deferred.is_empty() {
-            self.deferred.settle(&mut self.cx, &self.swim);
+            self.deferred.settle(&mut self.cx, &self.cluster, &self.swim);
         }
         if is_counted && rare!(self.cx, MemoryReleased) {
             self.release_memory();
@@ -224,20 +242,20 @@ impl Node {
     /// Returns an immutable snapshot of the current member list, in O(1) time.
     #[must_use]
     pub fn view(&self) -> View {
-        self.swim.members.view().clone()
+        self.cluster.members.view().clone()
     }
 
     /// Returns a reference to the current member list. Use [`view`](Self::view) for an owned snapshot.
     #[must_use]
     pub const fn members(&self) -> &View {
-        self.swim.members.view()
+        self.cluster.members.view()
     }
 
     /// Returns whether `view` is still up to date, meaning that the member list has not changed since [`Node::view`]
     /// returned it.
     #[must_use]
     pub fn shows(&self, view: &View) -> bool {
-        self.swim.members.view().same(view)
+        self.cluster.members.view().same(view)
     }
 
     /// Estimates how many members this node can reach, including itself. The estimate is 1 + *n* × *f*, where *n* is
@@ -248,8 +266,9 @@ impl Node {
     /// mutual exclusion, which needs a lease (`core/docs/actor-reference.md#leases`).
     #[must_use]
     pub fn reachable_members(&self, now: Time) -> usize {
-        let others = self.swim.members.with_status(Status::Alive).saturating_sub(1);
-        let (answered, probes) = self.swim.probing.history.totals(now, self.cx.config.probe.interval);
+        let others = self.cluster.members.with_status(Status::Alive).saturating_sub(1);
+        let (answered, probes) =
+            self.cluster.transport.probe_history.totals(now, self.cx.config.probe.interval);
         1 + others * answered / probes.max(1)
     }
 
@@ -258,8 +277,8 @@ impl Node {
     #[doc(hidden)]
     #[must_use]
     pub fn time_since_crash(&self, name: &str) -> Option<Duration> {
-        self.swim.members.get(name).filter(|member| member.status == Status::Failed)?;
-        Some(self.cx.now.since(self.swim.members.departed(name)?.crashed_at?))
+        self.cluster.members.get(name).filter(|member| member.status == Status::Failed)?;
+        Some(self.cx.now.since(self.cluster.members.departed(name)?.crashed_at?))
     }
 
     /// Returns the values of this node's three Lamport clocks (logical counters that order messages). The first clock
@@ -273,20 +292,20 @@ impl Node {
     /// Returns the current member counts, Lamport clock values and gossip queue lengths.
     #[must_use]
     pub fn stats(&self) -> Stats {
-        let (swim, serf) = (&self.swim, &self.serf);
+        let Node { cluster, swim, serf, .. } = self;
         Stats {
-            members: swim.members.serf_len(),
-            failed: swim.members.with_status(Status::Failed),
-            left: swim.members.with_status(Status::Left),
-            health_score: swim.awareness.score(),
+            members: cluster.members.serf_len(),
+            failed: cluster.members.with_status(Status::Failed),
+            left: cluster.members.with_status(Status::Left),
+            health_score: swim.health_score(),
             member_time: serf.clocks.member.now().0,
             event_time: serf.clocks.event.now().0,
             query_time: serf.clocks.query.now().0,
-            member_queue: swim.waiting(Class::Member),
-            intent_queue: swim.waiting(Class::Intent),
-            event_queue: swim.waiting(Class::Event),
-            query_queue: swim.waiting(Class::Query),
-            encrypted: !swim.packets.keyring().is_empty(),
+            member_queue: cluster.gossip.waiting(Class::Member),
+            intent_queue: cluster.gossip.waiting(Class::Intent),
+            event_queue: cluster.gossip.waiting(Class::Event),
+            query_queue: cluster.gossip.waiting(Class::Query),
+            encrypted: !cluster.transport.packets.keyring().is_empty(),
             coordinate_resets: serf.coordinates.as_ref().map(|client| client.resets()),
         }
     }
@@ -301,7 +320,7 @@ impl Node {
     /// Returns the address peers reach this node at.
     #[must_use]
     pub fn advertised(&self) -> SocketAddr {
-        self.swim.addr
+        self.cluster.members.local.addr
     }
 
     /// Returns the network coordinate of the named member, which may be this node. Returns `None` if the coordinate is
@@ -309,14 +328,18 @@ impl Node {
     #[must_use]
     pub fn coordinate(&self, name: &str) -> Option<Coordinate> {
         let client = self.serf.coordinates.as_ref()?;
-        if *name == *self.swim.me { Some(client.coordinate()) } else { client.peer(name).copied() }
+        if *name == *self.cluster.members.local.name {
+            Some(client.coordinate())
+        } else {
+            client.peer(name).copied()
+        }
     }
 
     /// Records a stall of the process if a timer is overdue by more than the probe time-out.
     fn note_stall(&mut self) {
         let late = self.cx.timers.next().map_or(Duration::ZERO, |due| self.cx.now.since(due));
         if late > self.cx.config.probe.timeout {
-            self.swim.stall.on_awake(self.cx.now);
+            self.cluster.transport.stall.on_awake(self.cx.now);
             self.cx.trouble_log.stalled(self.cx.now, late);
         }
     }
@@ -333,92 +356,114 @@ impl Node {
     }
 
     fn on_tick(&mut self, tick: Tick) {
-        let Node { cx, swim, serf, registry, .. } = self;
-        if swim.stall.holds(tick, swim.probing.current.is_some()) {
+        let Node { cx, cluster, swim, serf, registry, .. } = self;
+        if cluster.transport.stall.holds(tick, swim.is_probing()) {
             return;
         }
         match tick {
-            Tick::ProbeLate => swim.on_probe_late(cx),
-            Tick::ProbeEnd => swim.on_probe_end(cx),
-            Tick::Probe => swim.on_probe_tick(cx),
-            Tick::Gossip => swim.on_gossip_tick(cx),
-            Tick::Rings => swim.on_rings_tick(cx),
-            Tick::PushPull => swim.on_push_pull_tick(cx),
-            Tick::AfterJoin => swim.exchange(cx),
-            Tick::Leave => serf.leave_on(cx, swim),
-            Tick::Reap => serf.on_reap(cx, swim),
-            Tick::Reconnect => serf.on_reconnect(cx, swim),
+            Tick::ProbeLate => swim.on_probe_late(cx, cluster),
+            Tick::ProbeEnd => swim.on_probe_end(cx, cluster),
+            Tick::Probe => swim.on_probe_tick(cx, cluster),
+            Tick::Gossip => cluster.gossip.on_gossip_tick(cx, &cluster.members, &mut cluster.transport),
+            Tick::Rings => cluster.gossip.on_rings_tick(cx, &mut cluster.members, &mut cluster.transport),
+            Tick::PushPull => on_push_pull_tick(cx, &cluster.members, &mut cluster.transport),
+            Tick::AfterJoin => start_push_pull(cx, &cluster.members, &mut cluster.transport),
+            Tick::Leave => serf.leave_on(cx, cluster, swim),
+            Tick::Reap => serf.on_reap(cx, &mut cluster.members),
+            Tick::Reconnect => serf.on_reconnect(cx, &cluster.members, &mut cluster.transport),
             Tick::QueueCheck => {
-                serf.on_queue_check(cx, swim);
+                serf.on_queue_check(cx, cluster);
                 self.release_memory();
             }
             Tick::SnapshotClock => serf.on_snapshot_clock(cx),
             Tick::MemberEvents => serf.flush_member_events(cx),
-            Tick::UserEvents => serf.on_user_events_tick(cx, swim),
-            Tick::Seeds => swim.on_seeds_tick(cx),
-            Tick::RegistrySync => registry.iter_mut().for_each(|it| it.on_sync_tick(cx, swim)),
+            Tick::UserEvents => serf.on_user_events_tick(cx, &cluster.members, &mut cluster.transport),
+            Tick::Seeds => swim.on_seeds_tick(cx, &cluster.members, &mut cluster.transport),
+            Tick::RegistrySync => registry
+                .iter_mut()
+                .for_each(|it| it.on_sync_tick(cx, &mut cluster.members, &mut cluster.transport)),
         }
     }
 
     /// Frees memory left from busier times. The next packet reallocates the buffers of normal operation.
     fn release_memory(&mut self) {
-        let Node { cx, swim, serf, .. } = self;
+        let Node { cx, cluster, swim, serf, .. } = self;
         cx.trouble_log.release_memory(cx.now);
-        if swim.members.lent.is_none() {
+        if cluster.members.lent.is_none() {
             // A borrowed queue is not this node's to shrink.
             cx.outputs.shrink_to(IDLE_OUTPUTS_CAPACITY);
         }
         cx.timers.release_memory();
+        cx.notices.shrink_to(0);
+        cluster.release_memory(cx.now);
         swim.release_memory(cx.now);
         serf.release_memory(cx);
     }
 
     fn on_deadline(&mut self, key: Key) {
-        let Node { cx, swim, serf, registry, requests, .. } = self;
+        let Node { cx, cluster, swim, serf, registry, requests, .. } = self;
         match key {
-            Key::Suspicion(name) => swim.on_suspicion_due(cx, &name),
-            Key::Forget(name) => swim.on_forget(cx, &name),
+            Key::Suspicion(name) => swim.on_suspicion_due(cx, cluster, &name),
+            Key::Forget(name) => on_forget(cx, &mut cluster.members, &name),
             // These timers only matter while they are set.
             Key::AddressChanged(_) | Key::Restart(_) | Key::Young | Key::UnknownPing => {}
             Key::FirstJoin => self.release_held_commands(),
             Key::NextRejoin => swim.end_first_attempt_if_idle(cx),
-            Key::AddressConflict(name) => swim.on_address_conflict_due(cx, &name),
-            Key::Forward(seq) => swim.on_forward_over(cx, seq),
-            Key::Stream(id) => swim.on_stream_over(cx, id),
-            Key::KeepAlive(id) => requests.iter_mut().for_each(|it| it.on_keepalive(cx, swim, id)),
-            Key::Resolve(id) => swim.on_resolve_over(cx, id),
+            Key::AddressConflict(name) => swim.on_address_conflict_due(cx, cluster, &name),
+            Key::Forward(seq) => swim.on_forward_over(cx, cluster, seq),
+            Key::Stream(id) => swim.on_stream_over(cx, cluster, id),
+            Key::KeepAlive(id) => {
+                requests.iter_mut().for_each(|it| it.on_keepalive(cx, &mut cluster.transport, id))
+            }
+            Key::Resolve(id) => swim.on_resolve_over(cx, &cluster.members, &mut cluster.transport, id),
             Key::Persist(id) => match WriteId::from(id) {
                 WriteId::Events(number) => serf.on_events_noted(cx, number),
-                _ => serf.on_persisted(cx, swim, id, Err("writing the keyring took too long".into())),
+                _ => {
+                    serf.on_persisted(cx, cluster, swim, id, Err("writing the keyring took too long".into()))
+                }
             },
-            Key::OpenQuery(id) => serf.on_query_over(cx, swim, id),
+            Key::OpenQuery(id) => serf.on_query_over(cx, cluster, swim, id),
             Key::PendingQuery(id) => serf.on_pending_over(id),
-            Key::Large(hash) => serf.on_large_due(cx, swim, hash),
-            Key::Transfers => serf.send_transfers(cx, swim),
+            Key::Large(hash) => serf.on_large_due(cx, &cluster.members, &mut cluster.transport, hash),
+            Key::Transfers => serf.send_transfers(cx, &cluster.members, &mut cluster.transport),
             Key::DiagnosticProbe => {
-                if let Some(checkup) = swim.on_diagnostic_probe_due(cx) {
+                if let Some(checkup) =
+                    swim.on_diagnostic_probe_due(cx, &cluster.members, &mut cluster.transport)
+                {
                     let catalog = (&self.catalog_status()).into();
-                    self.serf.answer_evidence_queries(&mut self.cx, &mut self.swim, &checkup, catalog);
+                    self.serf.answer_evidence_queries(
+                        &mut self.cx,
+                        &mut self.cluster,
+                        &mut self.swim,
+                        &checkup,
+                        catalog,
+                    );
                 }
             }
-            Key::Wait(waiter) => serf.on_broadcast_done(cx, swim, waiter, false),
-            Key::Removals => serf.on_removals(cx, swim),
-            Key::StuckLeaving(name) => serf.on_stuck_leaving(cx, swim, &name),
-            Key::RepeatLeave => serf.repeat_leave_intent(cx, swim),
-            Key::Batch => registry.iter_mut().for_each(|it| it.send_batches(cx, swim)),
-            Key::Fallback => registry.iter_mut().for_each(|it| it.on_fallback_due(cx, swim)),
-            Key::OverdueRecords => registry.iter_mut().for_each(|it| it.on_records_overdue(cx, swim)),
-            Key::ExpectedBatch => registry.iter_mut().for_each(|it| it.on_batch_overdue(cx, swim)),
-            Key::Handover => registry.iter_mut().for_each(|it| it.on_handover_tick(cx, swim)),
-            Key::FirstMember => registry.iter_mut().for_each(|it| it.on_first_member_due(swim)),
+            Key::Wait(waiter) => serf.on_broadcast_done(cx, cluster, swim, waiter, false),
+            Key::Removals => serf.on_removals(cx, cluster, swim),
+            Key::StuckLeaving(name) => {
+                serf.on_stuck_leaving(cx, &cluster.members, &mut cluster.transport, &name)
+            }
+            Key::RepeatLeave => serf.repeat_leave_intent(cx, cluster, swim),
+            Key::Batch => registry.iter_mut().for_each(|it| it.send_batches(cx, cluster)),
+            Key::Fallback => registry
+                .iter_mut()
+                .for_each(|it| it.on_fallback_due(cx, &cluster.members, &mut cluster.transport, swim)),
+            Key::OverdueRecords => registry.iter_mut().for_each(|it| it.on_records_overdue(cx, cluster)),
+            Key::ExpectedBatch => registry.iter_mut().for_each(|it| it.on_batch_overdue(cx, cluster)),
+            Key::Handover => registry
+                .iter_mut()
+                .for_each(|it| it.on_handover_tick(cx, &cluster.members, &mut cluster.transport)),
+            Key::FirstMember => registry.iter_mut().for_each(|it| it.on_first_member_due(&cluster.members)),
             Key::WaitingRequest(number) => requests.iter_mut().for_each(|it| it.on_wait_over(cx, number)),
             Key::Check(number) => registry.iter_mut().for_each(|it| it.on_check(cx, number)),
             Key::Output(number) => registry.iter_mut().for_each(|it| it.on_output(cx, number)),
             Key::Property(key) => {
-                registry.iter_mut().for_each(|it| it.on_property_expired(cx, swim, &key.0, &key.1))
+                registry.iter_mut().for_each(|it| it.on_property_expired(cx, cluster, &key.0, &key.1))
             }
             Key::Heartbeat => registry.iter_mut().for_each(|it| it.on_heartbeat(cx)),
-            Key::Orphans => registry.iter_mut().for_each(|it| it.review_orphans(cx, swim)),
+            Key::Orphans => registry.iter_mut().for_each(|it| it.review_orphans(cx, &cluster.members)),
             Key::Deregister(number) => {
                 registry.iter_mut().for_each(|it| it.on_critical_too_long(cx, number));
             }

@@ -1,38 +1,39 @@
 //! Passes the changes that SWIM reports to the layers above it.
 
+use crate::cluster::Cluster;
+use crate::context::notice::{JoinOutcome, Notice};
 use crate::context::{Context, reply};
 use crate::interface::command::{CommandError, Reply};
 use crate::node::Node;
 use crate::node::deferred::Deferred;
 use crate::serf::Serf;
-use crate::swim::joining::join_table::JoinOutcome;
-use crate::swim::{Notice, Swim};
+use crate::swim::Swim;
 
 impl Node {
     /// Passes all of SWIM's notices to the Serf layer and the registry, then gossips the registry's writes.
     #[inline]
     pub(crate) fn deliver_notices(&mut self) {
         // Called after each message, usually with nothing to do.
-        if !self.swim.notices.is_empty() || self.swim.gossip.has_done() || self.registry.is_some() {
+        if !self.cx.notices.is_empty() || self.cluster.gossip.queues.has_done() || self.registry.is_some() {
             self.deliver_all_notices();
         }
     }
 
     fn deliver_all_notices(&mut self) {
-        while !self.swim.notices.is_empty() || self.swim.gossip.has_done() {
-            let notices = core::mem::take(&mut self.swim.notices);
-            let done = self.swim.take_done();
+        while !self.cx.notices.is_empty() || self.cluster.gossip.queues.has_done() {
+            let notices = core::mem::take(&mut self.cx.notices);
+            let done = self.cluster.gossip.take_done();
             for notice in notices {
                 self.on_notice(notice);
             }
             for waiter in done {
-                let Node { cx, swim, serf, .. } = self;
-                serf.on_broadcast_done(cx, swim, waiter, true);
+                let Node { cx, cluster, swim, serf, .. } = self;
+                serf.on_broadcast_done(cx, cluster, swim, waiter, true);
             }
         }
-        if let Node { cx, swim, registry: Some(registry), .. } = self {
-            swim.establish_own_name();
-            registry.publish(cx, swim);
+        if let Node { cx, cluster, registry: Some(registry), .. } = self {
+            cluster.members.establish_own_name();
+            registry.publish(cx, cluster);
             registry.report_properties(cx);
             registry.report_checks(cx);
             registry.report_first_sync(cx);
@@ -40,20 +41,20 @@ impl Node {
     }
 
     fn on_notice(&mut self, notice: Notice) {
-        let Node { cx, swim, serf, registry, requests, deferred, .. } = self;
+        let Node { cx, cluster, swim, serf, registry, requests, deferred, .. } = self;
         if let Notice::Alive { .. } | Notice::Departed(_) | Notice::Updated(_) = notice {
-            serf.on_membership_change(cx, swim);
+            serf.on_membership_change(cx, &cluster.members);
         }
         match notice {
             Notice::Alive { name, departed_for } => {
-                serf.on_alive(cx, swim, &name, departed_for);
+                serf.on_alive(cx, &mut cluster.members, &name, departed_for);
                 if let Some(registry) = registry {
-                    registry.on_member_alive(cx, swim, &name);
+                    registry.on_member_alive(cx, cluster, swim, &name);
                 }
             }
             Notice::Departed(name) => {
-                serf.on_departed(cx, swim, &name);
-                swim.seek_if_alone(cx);
+                serf.on_departed(cx, cluster, swim, &name);
+                swim.seek_if_alone(cx, &cluster.members);
                 if let Some(registry) = registry
                     && bug!(cx, DropsTheFailed)
                 {
@@ -61,8 +62,8 @@ impl Node {
                 }
             }
             Notice::Updated(name) => {
-                serf.on_updated(cx, swim, &name);
-                registry.iter_mut().for_each(|it| it.orphan_if_without_registry(cx, swim, &name));
+                serf.on_updated(cx, &cluster.members, &name);
+                registry.iter_mut().for_each(|it| it.orphan_if_without_registry(cx, &cluster.members, &name));
             }
             Notice::Left(name) => registry.iter_mut().for_each(|it| it.orphan_nodes_of(cx, &name, u64::MAX)),
             Notice::Forgotten(name) => {
@@ -70,42 +71,52 @@ impl Node {
                     registry.on_member_forgotten(name);
                 }
             }
-            Notice::Learned(name) => registry.iter_mut().for_each(|it| it.on_member_learned(cx, swim, &name)),
+            Notice::Learned(name) => {
+                registry.iter_mut().for_each(|it| it.on_member_learned(cx, cluster, swim, &name))
+            }
             Notice::Erased(name) => registry.iter_mut().for_each(|it| it.on_member_erased(&name)),
-            Notice::Refuted => registry.iter_mut().for_each(|it| it.on_refuted(cx, swim)),
+            Notice::Refuted => {
+                registry.iter_mut().for_each(|it| it.on_refuted(cx, &cluster.members, &cluster.transport))
+            }
             Notice::OwnNameClaimed => {
                 deferred.on_name_taken(cx);
-                swim.on_rival_alive();
-                serf.on_own_name_claimed(cx, swim);
+                cluster.members.on_rival_alive();
+                serf.on_own_name_claimed(cx, cluster, swim);
             }
-            Notice::OwnNameConfirmed => registry.iter_mut().for_each(|it| it.on_own_name_confirmed(cx, swim)),
+            Notice::OwnNameConfirmed => registry
+                .iter_mut()
+                .for_each(|it| it.on_own_name_confirmed(cx, &mut cluster.members, &mut cluster.transport)),
             Notice::DuplicateFound(name) => {
                 registry.iter_mut().for_each(|it| it.on_duplicate_found(cx, &name))
             }
             Notice::ConflictResolved(name) => {
-                registry.iter_mut().for_each(|it| it.on_name_settled(cx, swim, &name))
+                registry.iter_mut().for_each(|it| it.on_name_settled(cx, cluster, swim, &name))
             }
             Notice::JoinEnded(ended) => {
                 if let Some(registry) = registry.as_ref().filter(|_| ended.seeds) {
                     registry.on_seeds_tried(
                         cx,
-                        ended.itself && ended.failures.is_empty() && !swim.others_alive(),
+                        ended.itself && ended.failures.is_empty() && !cluster.members.others_alive(),
                     );
                 }
-                on_join_ended(cx, swim, serf, deferred, ended);
+                on_join_ended(cx, cluster, swim, serf, deferred, ended);
             }
             Notice::UdpFailed(peer) => {
-                registry.iter_mut().for_each(|it| it.on_udp_failed(cx, swim, peer.clone()))
+                registry.iter_mut().for_each(|it| it.on_udp_failed(cx, &cluster.members, peer.clone()))
             }
             Notice::RepairFailed(peer) => {
-                registry.iter_mut().for_each(|it| it.on_repair_failed(cx, swim, peer.clone()))
+                registry.iter_mut().for_each(|it| it.on_repair_failed(cx, &cluster.members, peer.clone()))
             }
             Notice::SessionFailed { id, peer, reason } => {
-                registry.iter_mut().for_each(|it| it.on_stream_failed(cx, swim, id, peer, &reason));
+                registry.iter_mut().for_each(|it| {
+                    it.on_stream_failed(cx, &mut cluster.members, &mut cluster.transport, id, peer, &reason)
+                });
             }
-            Notice::TransferFailed(id) => serf.on_transfer_over(cx, swim, id, true),
+            Notice::TransferFailed(id) => {
+                serf.on_transfer_over(cx, &cluster.members, &mut cluster.transport, id, true)
+            }
             Notice::RequestFailed { id, reason } => {
-                requests.iter_mut().for_each(|it| it.on_failed(cx, swim, id, &reason));
+                requests.iter_mut().for_each(|it| it.on_failed(cx, &mut cluster.transport, id, &reason));
             }
         }
     }
@@ -113,16 +124,17 @@ impl Node {
 
 fn on_join_ended(
     cx: &mut Context,
+    cluster: &mut Cluster,
     swim: &mut Swim,
     serf: &mut Serf,
     deferred: &mut Deferred,
     ended: JoinOutcome,
 ) {
     if ended.contacted > 0 && ended.announce && !serf.leaving.is_leaving() {
-        serf.announce_join(cx, swim);
+        serf.announce_join(cx, cluster, swim);
     }
     if ended.seeds {
-        return swim.on_seeds_tried(cx, ended);
+        return swim.on_seeds_tried(cx, &cluster.members, ended);
     }
     let JoinOutcome { token, contacted, itself, failures, .. } = ended;
     if contacted > 0 {

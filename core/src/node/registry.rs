@@ -18,7 +18,9 @@ impl Node {
     #[doc(hidden)]
     #[must_use]
     pub fn catalog_status(&self) -> CatalogStatus {
-        self.registry.as_ref().map_or_else(CatalogStatus::default, |it| it.status(&self.cx, &self.swim))
+        self.registry.as_ref().map_or_else(CatalogStatus::default, |it| {
+            it.status(&self.cx, &self.cluster.members, &self.cluster.transport)
+        })
     }
 
     /// Iterates over the health checks registered on this node, sorted by ID.
@@ -44,7 +46,7 @@ impl Node {
     /// catalog entries that only another member may change.
     #[must_use]
     pub fn decided_by(&self, command: &RegistryCommand) -> Option<Text> {
-        self.registry.as_ref()?.decided_by(&self.swim, command)
+        self.registry.as_ref()?.decided_by(&self.cluster.members, command)
     }
 
     /// Returns this node's copy of a [property](crate::Command::SetProperty), a value that the named member has

@@ -16,7 +16,7 @@ use crate::collections::trie::Trie;
 use crate::config::Config;
 use crate::interface::lamport::LamportTime;
 use crate::interface::view::View;
-use crate::swim::table::member::{Member, State, Status};
+use crate::members::member::{Member, State, Status};
 use crate::wire::frame::{PushPull, Side};
 use crate::wire::message::PushNode;
 use crate::wire::serf_message::{self, encode_push_pull};

@@ -25,12 +25,11 @@ use super::state::Registry;
 use super::table::Table;
 use crate::collections::hash;
 use crate::collections::trie::Record as _;
-use crate::context::Context;
-use crate::context::timers;
+use crate::context::{Context, timers};
 use crate::interface::event::Event;
 use crate::interface::lamport::LamportTime;
-use crate::swim::Swim;
-use crate::swim::table::member::{Member, Status};
+use crate::members::member::{Member, Status};
+use crate::members::table::Members;
 
 /// Interval between reviews of the orphans. Each review reads all records once.
 const REVIEW_INTERVAL: Duration = Duration::from_millis(250);
@@ -70,17 +69,17 @@ impl Registry {
     }
 
     /// A member that runs without a registry cannot own the external nodes of its earlier runs.
-    pub(crate) fn orphan_if_without_registry(&mut self, cx: &mut Context, swim: &Swim, name: &str) {
-        if swim.members.get(name).is_some_and(|member| member.identity().lacks_registry()) {
+    pub(crate) fn orphan_if_without_registry(&mut self, cx: &mut Context, members: &Members, name: &str) {
+        if members.get(name).is_some_and(|member| member.identity().lacks_registry()) {
             self.orphan_nodes_of(cx, name, u64::MAX);
         }
     }
 
     /// Drops the orphans that have a new owner, and adopts the others if it is this member's turn.
-    pub(crate) fn review_orphans(&mut self, cx: &mut Context, swim: &Swim) {
+    pub(crate) fn review_orphans(&mut self, cx: &mut Context, members: &Members) {
         let Some(mut orphans) = self.orphans.take() else { return };
         if !orphans.nodes().is_empty() {
-            self.settle_orphans(cx, swim, &mut orphans);
+            self.settle_orphans(cx, members, &mut orphans);
         }
         orphans.expire_cancellations(cx.now);
         if !orphans.nodes().is_empty() || orphans.cancellations() > 0 {
@@ -89,16 +88,16 @@ impl Registry {
         }
     }
 
-    fn settle_orphans(&mut self, cx: &Context, swim: &Swim, orphans: &mut Orphans) {
-        let successors = successors(&self.table, swim, orphans);
-        let wait = self.time_until_turn(cx, swim, orphans);
+    fn settle_orphans(&mut self, cx: &Context, members: &Members, orphans: &mut Orphans) {
+        let successors = successors(&self.table, members, orphans);
+        let wait = self.time_until_turn(cx, members, orphans);
         let mut settled = Vec::new();
         for (node, orphan) in orphans.nodes() {
             let age = cx.now.since(orphan.since);
             let is_settled = match successors.get(node) {
                 // A later claim hides the orphan anyway.
                 Some((claimed, owner)) => *claimed > orphan.claimed || has_all(&self.table, owner, orphan),
-                None if agent(&swim.members, node).is_some() => true,
+                None if agent(members, node).is_some() => true,
                 None if wait.is_some_and(|wait| age >= wait) => {
                     self.own.adopt(cx, &mut self.table, &orphan.records).is_ok()
                 }
@@ -115,20 +114,21 @@ impl Registry {
     ///
     /// The wait grows with the logarithm of the member's rank, so a large cluster soon gets past the members that cannot
     /// adopt. Members without a disk wait until all others have had their turn.
-    fn time_until_turn(&self, cx: &Context, swim: &Swim, orphans: &Orphans) -> Option<Duration> {
+    fn time_until_turn(&self, cx: &Context, members: &Members, orphans: &Orphans) -> Option<Duration> {
         // A former owner that is back without its log has no records to copy.
         let former: BTreeSet<&str> = orphans.nodes().values().map(|orphan| &*orphan.former_owner).collect();
         let is_candidate =
             |it: &&Member| it.status == Status::Alive && it.marked() && !former.contains(it.name());
-        swim.members.get(&swim.me).filter(|me| me.status == Status::Alive)?;
-        if swim.own_name.is_in_doubt()
+        members.get(&members.local.name).filter(|me| me.status == Status::Alive)?;
+        if members.local.is_name_in_doubt()
             || self.table.is_withholding
-            || !self.has_compared() && swim.others_with_registry() > 0
+            || !self.has_compared() && members.others_with_registry() > 0
         {
             return None;
         }
         let position = |name: &str| hash::bytes(0, name.as_bytes());
-        let (own, candidates) = (position(&swim.me), || swim.members.trie().iter().filter(is_candidate));
+        let (own, candidates) =
+            (position(&members.local.name), || members.trie().iter().filter(is_candidate));
         let turn = |rank: usize| TURN.mul_f64(libm::log2(rank as f64 + 1.0));
         let rank = candidates().filter(|member| position(member.name()) < own).count();
         Some(
@@ -144,14 +144,14 @@ impl Registry {
     pub(super) fn prepare_external_write(
         &mut self,
         cx: &mut Context,
-        swim: &Swim,
+        members: &Members,
         command: &RegistryCommand,
     ) -> Result<(), RegistryError> {
         let Some(node) = subject(command).filter(|node| **node != self.own.me) else { return Ok(()) };
         if matches!(command, RegistryCommand::Erase(erase) if erase.what == Erased::Node) {
-            self.revoke_claims(cx, swim, node);
+            self.revoke_claims(cx, members, node);
             self.cancel_adoption(cx, node);
-        } else if let Some(records) = self.records_to_adopt(swim, node) {
+        } else if let Some(records) = self.records_to_adopt(members, node) {
             self.own.adopt(cx, &mut self.table, &records)?;
         }
         self.orphans.iter_mut().for_each(|orphans| orphans.remove(node));
@@ -159,12 +159,12 @@ impl Registry {
     }
 
     /// The records that readers see for an external node, unless they are this agent's own.
-    fn records_to_adopt(&self, swim: &Swim, node: &Text) -> Option<Vec<Record>> {
+    fn records_to_adopt(&self, members: &Members, node: &Text) -> Option<Vec<Record>> {
         let claimed = |owner: &str| Some(self.table.claim(owner, node)?.node()?.claimed);
         let orphan = self.orphans.as_ref().and_then(|orphans| orphans.nodes().get(node));
-        let owner = self.external_owner(swim, node).map(Member::name);
+        let owner = self.external_owner(members, node).map(Member::name);
         match orphan {
-            Some(orphan) if claimed(owner.unwrap_or(&swim.me)) <= Some(orphan.claimed) => {
+            Some(orphan) if claimed(owner.unwrap_or(&members.local.name)) <= Some(orphan.claimed) => {
                 Some(orphan.records.clone())
             }
             _ => Some(self.table.of_owner(owner?).filter(|it| it.key().node == *node).cloned().collect()),
@@ -173,9 +173,9 @@ impl Registry {
 
     /// Deletes the node records that departed agents have for a node that is being deregistered. Otherwise, the node would
     /// come back with them. Each deletion has the stamp of its record, so it cannot undo a later write by that agent.
-    fn revoke_claims(&mut self, cx: &Context, swim: &Swim, node: &Text) {
-        let departed = swim.members.trie().iter().filter(|member| member.status != Status::Alive);
-        for member in departed.filter(|member| *member.name() != *swim.me) {
+    fn revoke_claims(&mut self, cx: &Context, members: &Members, node: &Text) {
+        let departed = members.trie().iter().filter(|member| member.status != Status::Alive);
+        for member in departed.filter(|member| *member.name() != *members.local.name) {
             let Some(claim) = self.table.claim(member.name(), node) else { continue };
             let deletion = Update::Delete(claim.key().clone(), claim.stamp());
             self.table.merge(deletion.clone(), cx.now + cx.config.registry.tombstone_for);
@@ -190,7 +190,7 @@ impl Registry {
     pub(super) fn on_external_changed(
         &mut self,
         cx: &mut Context,
-        swim: &Swim,
+        members: &Members,
         key: &Key,
         old: Option<&Record>,
     ) {
@@ -206,7 +206,7 @@ impl Registry {
             // A restarted adopter receives the departed owner's records again, and must not yield to those.
             Some(theirs) => {
                 (theirs.claimed, &key.owner) > (mine.claimed, &self.own.me)
-                    && swim.members.get(&key.owner).is_some_and(Member::can_own_nodes)
+                    && members.get(&key.owner).is_some_and(Member::can_own_nodes)
             }
             // The former owner is back, and has deregistered the node.
             None => {
@@ -221,12 +221,12 @@ impl Registry {
 }
 
 /// For each orphan that has a successor: the time of the latest claim that the catalog shows, and its owner.
-fn successors(table: &Table, swim: &Swim, orphans: &Orphans) -> BTreeMap<Text, (LamportTime, Text)> {
+fn successors(table: &Table, members: &Members, orphans: &Orphans) -> BTreeMap<Text, (LamportTime, Text)> {
     let mut latest: BTreeMap<Text, (LamportTime, Text)> = BTreeMap::new();
     for record in table.records().iter().filter(|it| it.key().kind == Kind::Node && it.key().is_external()) {
         let (Key { owner, node, .. }, Some(info)) = (record.key(), record.node()) else { continue };
         let succeeds = orphans.nodes().get(node).is_some_and(|orphan| info.claimed >= orphan.adopted);
-        if succeeds && swim.members.get(owner).is_some_and(Member::can_own_nodes) {
+        if succeeds && members.get(owner).is_some_and(Member::can_own_nodes) {
             let claim = (info.claimed, owner.clone());
             let entry = latest.entry(node.clone()).or_insert_with(|| claim.clone());
             *entry = claim.max(entry.clone());

@@ -33,7 +33,7 @@ use super::service::{Service, Text};
 use crate::collections::btree::{Map, Set, Value};
 use crate::collections::trie::Trie;
 use crate::interface::view::View;
-use crate::swim::table::member::{Member, Status};
+use crate::members::member::{Member, Status};
 
 use addresses::AddressIndex;
 use index::{HasSortKey, Sorted, find};

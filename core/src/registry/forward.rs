@@ -21,10 +21,10 @@ use crate::context::{Context, reply};
 use crate::interface::command::{CommandError, Reply, Token};
 use crate::interface::error::Refusal;
 use crate::interface::input::StreamId;
-use crate::swim::Swim;
-use crate::swim::joining::streams::Purpose;
-use crate::swim::table::member::{Member, Status};
-use crate::swim::table::members::Members;
+use crate::members::member::{Member, Status};
+use crate::members::table::Members;
+use crate::transport::Transport;
+use crate::transport::streams::Purpose;
 use crate::wire::message::malformed;
 
 /// Writes that may be under way to other agents; more are refused.
@@ -34,12 +34,12 @@ const SERVING_MAX: usize = 64;
 
 impl Registry {
     /// The other agent that decides about a command; `None` if this one does.
-    pub(crate) fn decided_by(&self, swim: &Swim, command: &RegistryCommand) -> Option<Text> {
-        let node = subject(command).filter(|node| **node != swim.me)?;
-        if agent(&swim.members, node).is_some() {
+    pub(crate) fn decided_by(&self, members: &Members, command: &RegistryCommand) -> Option<Text> {
+        let node = subject(command).filter(|node| **node != members.local.name)?;
+        if agent(members, node).is_some() {
             return Some(node.clone());
         }
-        let current_owner = self.external_owner(swim, node)?;
+        let current_owner = self.external_owner(members, node)?;
         // An agent that has failed may be replaced, since the later claim holds. But what it wrote, only it can
         // delete.
         let erases = matches!(command, RegistryCommand::Erase(_));
@@ -50,28 +50,32 @@ impl Registry {
     ///
     /// This looks up one record per member. Only an application's first write about a node costs that: after it
     /// this agent owns the node itself, or the write is forwarded.
-    pub(super) fn external_owner<'s>(&self, swim: &'s Swim, node: &Text) -> Option<&'s Member> {
+    pub(super) fn external_owner<'s>(&self, members: &'s Members, node: &Text) -> Option<&'s Member> {
         let claim = |owner: &str| self.table.claim(owner, node)?.node();
-        if claim(&swim.me).is_some_and(|mine| !mine.is_provisional()) {
+        if claim(&members.local.name).is_some_and(|mine| !mine.is_provisional()) {
             return None;
         }
-        let members = swim.members.trie().iter().filter(|member| member.can_own_nodes());
+        let owners = members.trie().iter().filter(|member| member.can_own_nodes());
         let claims =
-            members.filter_map(|member| Some(((claim(member.name())?.claimed, member.name()), member)));
-        claims.max_by_key(|(claim, _)| *claim).map(|(_, member)| member).filter(|it| *it.name() != *swim.me)
+            owners.filter_map(|member| Some(((claim(member.name())?.claimed, member.name()), member)));
+        claims
+            .max_by_key(|(claim, _)| *claim)
+            .map(|(_, member)| member)
+            .filter(|it| *it.name() != *members.local.name)
     }
 
     /// Sends a catalog write to the agent that decides.
     pub(super) fn forward(
         &mut self,
         cx: &mut Context,
-        swim: &mut Swim,
+        members: &Members,
+        transport: &mut Transport,
         token: Token,
         to: Text,
         command: RegistryCommand,
     ) -> Result<(), RegistryError> {
         let write = remote_write::encode(&to, command, self.table.seed())?;
-        let Some(member) = swim.members.get(&to).filter(|member| member.status == Status::Alive) else {
+        let Some(member) = members.get(&to).filter(|member| member.status == Status::Alive) else {
             return Err(RegistryError::NotAlive(to.to_string()));
         };
         if !member.marked() {
@@ -85,7 +89,7 @@ impl Registry {
             ));
         }
         let addr = member.addr();
-        let dialled = swim.dial(cx, addr, Purpose::Registry);
+        let dialled = transport.dial(cx, addr, Purpose::Registry);
         let id = dialled.map_err(|reason| RegistryError::NotForwarded(to.to_string(), reason.into()))?;
         let request = Some(Frame::Write(&write).encode());
         self.remote.sent.insert(id, SentWrite { token, to, request });
@@ -93,16 +97,22 @@ impl Registry {
     }
 
     /// The agent that a write was sent to has answered.
-    pub(super) fn on_written(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId, message: &[u8]) {
+    pub(super) fn on_written(
+        &mut self,
+        cx: &mut Context,
+        transport: &mut Transport,
+        id: StreamId,
+        message: &[u8],
+    ) {
         let result = match Frame::decode(message) {
             Ok(Frame::Written(text)) => String::from_utf8_lossy(text).into_owned(),
             Ok(_) => {
                 let refusal = Refusal::Other("an unexpected answer to a catalog write");
-                return swim.refuse_stream(cx, id, refusal);
+                return transport.refuse_stream(cx, id, refusal);
             }
-            Err(error) => return swim.refuse_stream(cx, id, malformed("registry stream", error)),
+            Err(error) => return transport.refuse_stream(cx, id, malformed("registry stream", error)),
         };
-        swim.drop_stream(cx, id);
+        transport.drop_stream(cx, id);
         if let Some(SentWrite { token, .. }) = self.remote.sent.remove(&id) {
             let refused = |text| CommandError::Registry(RegistryError::Refused(text));
             reply(cx, token, if result.is_empty() { Ok(Reply::Done) } else { Err(refused(result)) });
@@ -122,20 +132,21 @@ impl Registry {
     pub(super) fn on_remote_write(
         &mut self,
         cx: &mut Context,
-        swim: &mut Swim,
+        members: &Members,
+        transport: &mut Transport,
         id: StreamId,
         updates: &[u8],
     ) {
         if self.remote.serving.len() >= SERVING_MAX {
-            return swim.drop_stream(cx, id);
+            return transport.drop_stream(cx, id);
         }
-        let command = match self.read_remote_write(&swim.members, updates) {
+        let command = match self.read_remote_write(members, updates) {
             Ok(command) => command,
-            Err(refusal) => return swim.refuse_stream(cx, id, refusal),
+            Err(refusal) => return transport.refuse_stream(cx, id, refusal),
         };
-        swim.streams.set_purpose(id, Purpose::Registry);
+        transport.streams.set_purpose(id, Purpose::Registry);
         self.remote.serving.insert(id);
-        self.carry_out(cx, swim, Waiter::Peer(id), command);
+        self.carry_out(cx, members, Waiter::Peer(id), command);
     }
 
     fn read_remote_write(&mut self, members: &Members, updates: &[u8]) -> Result<RegistryCommand, Refusal> {
@@ -151,15 +162,15 @@ impl Registry {
     }
 
     /// Sends other agents the results of their writes.
-    pub(super) fn send_results(&mut self, cx: &mut Context, swim: &mut Swim) {
+    pub(super) fn send_results(&mut self, cx: &mut Context, transport: &mut Transport) {
         while let Some((id, result)) = self.remote.results.pop() {
             if !self.remote.serving.remove(&id) {
                 // The other agent has stopped waiting.
                 continue;
             }
             let text = result.err().map(|error| format!("{error}")).unwrap_or_default();
-            send(cx, swim, id, &Frame::Written(text.as_bytes()).encode(), false);
-            swim.drop_stream(cx, id);
+            send(cx, transport, id, &Frame::Written(text.as_bytes()).encode(), false);
+            transport.drop_stream(cx, id);
         }
     }
 }

@@ -36,7 +36,8 @@ use crate::interface::holdings::ResourceUsage;
 use crate::interface::input::{CheckId, StreamId};
 use crate::interface::lamport::{LamportClock, LamportTime};
 use crate::interface::output::Output;
-use crate::swim::Swim;
+use crate::members::table::Members;
+use crate::transport::Transport;
 
 /// The registry layer of a node.
 #[derive(Clone, Debug)]
@@ -188,14 +189,15 @@ impl Registry {
     pub(crate) fn on_command(
         &mut self,
         cx: &mut Context,
-        swim: &mut Swim,
+        members: &Members,
+        transport: &mut Transport,
         token: Token,
         command: RegistryCommand,
     ) {
-        match self.decided_by(swim, &command) {
-            None => self.carry_out(cx, swim, Waiter::Client(token), command),
+        match self.decided_by(members, &command) {
+            None => self.carry_out(cx, members, Waiter::Client(token), command),
             Some(to) => {
-                if let Err(error) = self.forward(cx, swim, token, to, command) {
+                if let Err(error) = self.forward(cx, members, transport, token, to, command) {
                     reply(cx, token, Err(CommandError::Registry(error)));
                 }
             }
@@ -206,14 +208,14 @@ impl Registry {
     pub(super) fn carry_out(
         &mut self,
         cx: &mut Context,
-        swim: &Swim,
+        members: &Members,
         waiter: Waiter,
         command: RegistryCommand,
     ) {
         let result = self
             .own
             .check_share(cx, &self.table, &command)
-            .and_then(|()| self.prepare_external_write(cx, swim, &command))
+            .and_then(|()| self.prepare_external_write(cx, members, &command))
             .and_then(|()| self.execute(cx, command));
         self.answer_when_saved(cx, waiter, result);
     }

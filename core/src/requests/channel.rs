@@ -13,7 +13,7 @@ use super::{RequestError, RequestEvent, emit};
 use crate::context::Context;
 use crate::interface::time::Time;
 use crate::rng::Rng;
-use crate::swim::Swim;
+use crate::transport::Transport;
 
 /// Maximum unread parts in flight in each direction.
 const WINDOW: usize = 16;
@@ -43,7 +43,7 @@ impl OpenRequest {
     pub(super) fn on_channel_frame(
         &mut self,
         cx: &mut Context,
-        swim: &Swim,
+        transport: &Transport,
         rng: &mut Rng,
         frame: FrameBody<'_>,
     ) -> bool {
@@ -61,7 +61,7 @@ impl OpenRequest {
             }
             FrameBody::Alive => {
                 if !self.id.stream.is_accepted() {
-                    self.send(cx, swim, rng, FrameBody::Alive);
+                    self.send(cx, transport, rng, FrameBody::Alive);
                 }
                 RequestEvent::Alive
             }
@@ -72,13 +72,13 @@ impl OpenRequest {
     }
 
     /// The application has read a part from a channel.
-    pub(super) fn on_channel_read(&mut self, cx: &mut Context, swim: &Swim, rng: &mut Rng) {
+    pub(super) fn on_channel_read(&mut self, cx: &mut Context, transport: &Transport, rng: &mut Rng) {
         let Stage::Channel(windows @ Windows { unread: 1.., .. }) = &mut self.stage else { return };
         windows.unread -= 1;
         windows.unconfirmed += 1;
         if windows.unconfirmed == BATCH {
             windows.unconfirmed = 0;
-            self.send(cx, swim, rng, FrameBody::Read);
+            self.send(cx, transport, rng, FrameBody::Read);
         }
     }
 
@@ -89,7 +89,7 @@ impl OpenRequest {
     pub(super) fn write(
         &mut self,
         cx: &mut Context,
-        swim: &Swim,
+        transport: &Transport,
         rng: &mut Rng,
         bytes: &[u8],
     ) -> Result<(), RequestError> {
@@ -100,7 +100,7 @@ impl OpenRequest {
                 return Err(RequestError::AnswerLost { member: self.peer.to_string(), reason });
             }
         }
-        self.send(cx, swim, rng, FrameBody::Part { bytes, last: false });
+        self.send(cx, transport, rng, FrameBody::Part { bytes, last: false });
         Ok(())
     }
 }

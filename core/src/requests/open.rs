@@ -17,8 +17,8 @@ use crate::interface::output::StreamAction;
 use crate::interface::time::Time;
 use crate::registry::service::Text;
 use crate::rng::Rng;
-use crate::swim::Swim;
-use crate::swim::packets::new_nonce;
+use crate::transport::Transport;
+use crate::transport::packets::new_nonce;
 use crate::wire::frame;
 
 #[derive(Clone, Debug)]
@@ -96,11 +96,17 @@ impl OpenRequest {
     }
 
     /// Sends an outgoing request without flow control: its size is bounded.
-    pub(super) fn send_request(&mut self, cx: &mut Context, swim: &Swim, rng: &mut Rng, mut body: Bytes) {
+    pub(super) fn send_request(
+        &mut self,
+        cx: &mut Context,
+        transport: &Transport,
+        rng: &mut Rng,
+        mut body: Bytes,
+    ) {
         loop {
             let part = body.split_to(body.len().min(PART));
             let last = body.is_empty();
-            self.send(cx, swim, rng, FrameBody::Part { bytes: &part, last });
+            self.send(cx, transport, rng, FrameBody::Part { bytes: &part, last });
             if last {
                 return;
             }
@@ -108,20 +114,32 @@ impl OpenRequest {
     }
 
     /// Sends the client the reason why its request is not admitted, and counts the refusal.
-    pub(super) fn refuse(&mut self, cx: &mut Context, swim: &mut Swim, rng: &mut Rng, refusal: Refusal) {
-        self.send(cx, swim, rng, FrameBody::Refused(&refusal.to_string()));
-        if let Some(stream) = swim.streams.get_mut(self.id.stream) {
+    pub(super) fn refuse(
+        &mut self,
+        cx: &mut Context,
+        transport: &mut Transport,
+        rng: &mut Rng,
+        refusal: Refusal,
+    ) {
+        self.send(cx, transport, rng, FrameBody::Refused(&refusal.to_string()));
+        if let Some(stream) = transport.streams.get_mut(self.id.stream) {
             cx.refuse(stream.peer, refusal);
         }
     }
 
-    pub(super) fn send(&mut self, cx: &mut Context, swim: &Swim, rng: &mut Rng, content: FrameBody<'_>) {
+    pub(super) fn send(
+        &mut self,
+        cx: &mut Context,
+        transport: &Transport,
+        rng: &mut Rng,
+        content: FrameBody<'_>,
+    ) {
         let message = Frame { tag: self.send_nonce, count: self.sent, content }.encode();
         // The client's first message carries the cluster's label.
         let first = self.sent == 0 && !self.id.stream.is_accepted();
         self.sent = self.sent.wrapping_add(1);
         let mut out = BytesMut::new();
-        let (config, keyring) = (cx.config.clone(), swim.packets.keyring());
+        let (config, keyring) = (cx.config.clone(), transport.packets.keyring());
         frame::close_request(&message, first, &config, keyring, || new_nonce(rng), &mut out);
         cx.stream(self.id.stream, StreamAction::Send(out.freeze()));
     }

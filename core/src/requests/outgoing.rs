@@ -13,10 +13,11 @@ use crate::context::timers::Key;
 use crate::context::{Context, reply};
 use crate::interface::command::{Reply, Token};
 use crate::interface::input::StreamId;
+use crate::members::member::{State, Status};
+use crate::members::meta::has_room_for_marker;
+use crate::members::table::Members;
 use crate::registry::service::Text;
-use crate::swim::Swim;
-use crate::swim::table::member::{State, Status};
-use crate::swim::table::meta::has_room_for_marker;
+use crate::transport::Transport;
 
 /// What the timeout of an outgoing request covers.
 pub(super) enum Deadline {
@@ -24,11 +25,20 @@ pub(super) enum Deadline {
     Total(Duration),
 }
 
+/// A request from [`RequestCommand::Send`](super::RequestCommand::Send) that has not started yet.
+#[derive(Clone, Debug)]
+pub(super) struct Unsent {
+    pub(super) token: Token,
+    pub(super) member: String,
+    pub(super) body: Bytes,
+}
+
 impl Requests {
     pub(super) fn start(
         &mut self,
         cx: &mut Context,
-        swim: &mut Swim,
+        members: &Members,
+        transport: &mut Transport,
         member: String,
         body: Bytes,
         deadline: Deadline,
@@ -40,10 +50,10 @@ impl Requests {
         check_size(&body)?;
         let not_reached =
             |reason: &str| RequestError::NotReached { member: member.clone(), reason: reason.into() };
-        if *member == *swim.me {
+        if *member == *members.local.name {
             return Err(not_reached("it is this node"));
         }
-        let known = swim.members.get(&member).filter(|known| known.status != Status::None);
+        let known = members.get(&member).filter(|known| known.status != Status::None);
         let Some(known) = known else { return Err(not_reached("no such member is known")) };
         if known.status == Status::Left {
             return Err(not_reached("it has left"));
@@ -60,25 +70,26 @@ impl Requests {
         // If a suspect is down, a new stream tells the caller that a retry is safe.
         if (cx.config.requests.reuses_streams || reuse && known.state == State::Alive)
             && let Some(open) =
-                self.take_idle(swim, &peer, addr).and_then(|stream| self.open.get_mut(&stream))
+                self.take_idle(transport, &peer, addr).and_then(|stream| self.open.get_mut(&stream))
         {
             (open.stage, open.may_upgrade) = (Stage::Sent { unread: 0 }, false);
             open.limit(cx.now, timeout);
             open.await_frame(cx);
-            let first = FrameBody::Open { size: body.len() as u32, to: &peer, from: &swim.me, reuse };
-            open.send(cx, swim, &mut self.rng, first);
-            open.send_request(cx, swim, &mut self.rng, body);
+            let first =
+                FrameBody::Open { size: body.len() as u32, to: &peer, from: &members.local.name, reuse };
+            open.send(cx, transport, &mut self.rng, first);
+            open.send_request(cx, transport, &mut self.rng, body);
             return Ok(open.id);
         }
         if reuse {
-            let id = self.insert_outgoing(cx, swim, peer, Stage::Queued { body, addr }, timeout)?;
+            let id = self.insert_outgoing(cx, transport, peer, Stage::Queued { body, addr }, timeout)?;
             self.open.entry(id.stream).and_modify(|open| open.reuse = true);
             cx.timers.set(Key::KeepAlive(id.stream), self.open[&id.stream].until);
-            self.dial_next(cx, swim, &member);
+            self.dial_next(cx, transport, &member);
             return Ok(id);
         }
-        let id = self.insert_outgoing(cx, swim, peer, Stage::Opening { body }, timeout)?;
-        swim.dial_request(cx, id.stream, addr, cx.now + within.min(SILENCE_MAX));
+        let id = self.insert_outgoing(cx, transport, peer, Stage::Opening { body }, timeout)?;
+        transport.dial_request(cx, id.stream, addr, cx.now + within.min(SILENCE_MAX));
         Ok(id)
     }
 
@@ -89,34 +100,34 @@ impl Requests {
     pub(super) fn send(
         &mut self,
         cx: &mut Context,
-        swim: &mut Swim,
-        token: Token,
-        member: &str,
-        body: Bytes,
+        members: &Members,
+        transport: &mut Transport,
+        request: &Unsent,
         timeout: Duration,
     ) -> Result<(), RequestError> {
-        if *member != *swim.me {
-            let id = self.start(cx, swim, member.into(), body, Deadline::Total(timeout))?;
+        let (token, member, body) = (request.token, &*request.member, request.body.clone());
+        if *member != *members.local.name {
+            let id = self.start(cx, members, transport, member.into(), body, Deadline::Total(timeout))?;
             reply(cx, token, Ok(Reply::Asked { id }));
             return Ok(());
         }
         check_size(&body)?;
-        let id = self.insert_outgoing(cx, swim, swim.me.clone(), Stage::Local, timeout)?;
+        let id = self.insert_outgoing(cx, transport, members.local.name.clone(), Stage::Local, timeout)?;
         cx.timers.set(Key::KeepAlive(id.stream), self.open[&id.stream].until);
         reply(cx, token, Ok(Reply::Asked { id }));
-        emit(cx, id, RequestEvent::Asked { from: swim.me.clone(), body });
+        emit(cx, id, RequestEvent::Asked { from: members.local.name.clone(), body });
         Ok(())
     }
 
     fn insert_outgoing(
         &mut self,
         cx: &mut Context,
-        swim: &mut Swim,
+        transport: &mut Transport,
         peer: Text,
         stage: Stage,
         timeout: Duration,
     ) -> Result<RequestId, RequestError> {
-        if let Err(full) = self.make_room(cx, swim, false, &peer) {
+        if let Err(full) = self.make_room(cx, transport, false, &peer) {
             return Err(RequestError::Refused { member: peer.to_string(), reason: full.into() });
         }
         let mut open = OpenRequest::new(StreamId::for_request(self.started), peer, stage, self.rng.u64());

@@ -8,13 +8,13 @@ use super::open::Stage;
 use super::state::Requests;
 use crate::context::Context;
 use crate::context::timers::Key;
-use crate::swim::Swim;
+use crate::transport::Transport;
 
 const OPENING_MAX: usize = 32;
 
 impl Requests {
     /// Dials the oldest queued request to a member, if the limit allows it.
-    pub(super) fn dial_next(&mut self, cx: &mut Context, swim: &mut Swim, peer: &str) {
+    pub(super) fn dial_next(&mut self, cx: &mut Context, transport: &mut Transport, peer: &str) {
         let opening =
             self.open.values().filter(|it| matches!(it.stage, Stage::Opening { .. }) && *it.peer == *peer);
         if opening.count() >= OPENING_MAX {
@@ -25,7 +25,7 @@ impl Requests {
                 && *open.peer == *peer
             {
                 cx.timers.cancel(&Key::KeepAlive(open.id.stream));
-                swim.dial_request(cx, open.id.stream, *addr, open.until.min(cx.now + SILENCE_MAX));
+                transport.dial_request(cx, open.id.stream, *addr, open.until.min(cx.now + SILENCE_MAX));
                 open.stage = Stage::Opening { body: core::mem::take(body) };
                 return;
             }

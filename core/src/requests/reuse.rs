@@ -14,7 +14,7 @@ use crate::context::Context;
 use crate::context::timers::Key;
 use crate::interface::input::StreamId;
 use crate::registry::service::Text;
-use crate::swim::Swim;
+use crate::transport::Transport;
 
 /// How long a client keeps an idle stream. The server keeps it twice as long, so that no request meets a closed stream.
 const LINGER: Duration = Duration::from_secs(3);
@@ -23,9 +23,14 @@ const WAN_LINGER: Duration = Duration::from_millis(250);
 
 impl Requests {
     /// Takes an idle stream to a member at its current address.
-    pub(super) fn take_idle(&mut self, swim: &Swim, peer: &Text, addr: SocketAddr) -> Option<StreamId> {
+    pub(super) fn take_idle(
+        &mut self,
+        transport: &Transport,
+        peer: &Text,
+        addr: SocketAddr,
+    ) -> Option<StreamId> {
         let idle = self.idle.range((peer.clone(), StreamId::for_request(0))..);
-        let is_current = |id| swim.streams.open.get(id).is_some_and(|stream| stream.peer == addr);
+        let is_current = |id| transport.streams.open.get(id).is_some_and(|stream| stream.peer == addr);
         let key = idle.take_while(|(member, _)| member == peer).find(|(_, id)| is_current(id))?.clone();
         self.idle.take(&key).map(|(_, stream)| stream)
     }
@@ -37,10 +42,10 @@ impl Requests {
     }
 
     /// The last part of an answer was sent or received.
-    pub(super) fn on_answered(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId) {
+    pub(super) fn on_answered(&mut self, cx: &mut Context, transport: &mut Transport, id: StreamId) {
         let is_wan = cx.config.requests.reuses_streams;
         let Some(open) = self.open.get_mut(&id).filter(|open| is_wan || open.reuse) else {
-            return self.end(cx, swim, id);
+            return self.end(cx, transport, id);
         };
         (open.id.turn, open.stage) = (open.id.turn.wrapping_add(1), Stage::Idle);
         self.bytes -= core::mem::take(&mut open.size);
@@ -59,7 +64,7 @@ impl Requests {
     pub(super) fn make_room(
         &mut self,
         cx: &mut Context,
-        swim: &mut Swim,
+        transport: &mut Transport,
         accepted: bool,
         peer: &str,
     ) -> Result<(), &'static str> {
@@ -77,7 +82,7 @@ impl Requests {
                 }
                 let idle =
                     counted.find(|open| open.reuse && matches!(open.stage, Stage::Idle)).ok_or(error)?;
-                self.end(cx, swim, idle.id.stream);
+                self.end(cx, transport, idle.id.stream);
             }
         }
         Ok(())

@@ -9,7 +9,7 @@ use bytes::{Bytes, BytesMut};
 
 use super::frames::{Frame, FrameBody, PART};
 use super::open::{OpenRequest, Stage};
-use super::outgoing::Deadline;
+use super::outgoing::{Deadline, Unsent};
 use super::waiting::WaitingRequests;
 use super::{REQUEST_MAX, REQUEST_TIME_MAX, RequestCommand, RequestError, RequestEvent, emit};
 use crate::config::Config;
@@ -19,10 +19,11 @@ use crate::interface::command::{CommandError, Reply, Token};
 use crate::interface::error::Refusal;
 use crate::interface::holdings::ResourceUsage;
 use crate::interface::input::StreamId;
+use crate::members::table::Members;
 use crate::registry::service::Text;
 use crate::rng::{Rng, Substream};
-use crate::swim::Swim;
-use crate::swim::joining::streams::Purpose;
+use crate::transport::Transport;
+use crate::transport::streams::Purpose;
 use crate::wire::message::malformed;
 
 /// Maximum unread parts of an answer in flight.
@@ -77,7 +78,8 @@ impl Requests {
     pub(crate) fn on_command(
         &mut self,
         cx: &mut Context,
-        swim: &mut Swim,
+        members: &Members,
+        transport: &mut Transport,
         token: Token,
         command: RequestCommand,
     ) {
@@ -85,25 +87,25 @@ impl Requests {
             RequestCommand::Ask { member, .. }
             | RequestCommand::OpenChannel { member, .. }
             | RequestCommand::Send { member, .. }
-                if swim.own_name.is_lost() =>
+                if members.local.has_lost_name() =>
             {
                 let reason = format!(
                     "another live member is already named '{}', so this node cannot send requests",
-                    swim.me
+                    members.local.name
                 );
                 Err(RequestError::NotReached { member, reason })
             }
-            RequestCommand::Ask { member, body, within } => {
-                self.start(cx, swim, member, body, Deadline::Admission(within)).map(|id| Reply::Asked { id })
-            }
+            RequestCommand::Ask { member, body, within } => self
+                .start(cx, members, transport, member, body, Deadline::Admission(within))
+                .map(|id| Reply::Asked { id }),
             RequestCommand::OpenChannel { member, body, within } => {
-                self.start(cx, swim, member, body, Deadline::Admission(within)).map(|id| {
+                self.start(cx, members, transport, member, body, Deadline::Admission(within)).map(|id| {
                     self.open.entry(id.stream).and_modify(|open| open.may_upgrade = true);
                     Reply::Asked { id }
                 })
             }
             RequestCommand::Send { member, body, timeout } => {
-                return self.send_or_wait(cx, swim, token, member, body, timeout);
+                return self.send_or_wait(cx, members, transport, Unsent { token, member, body }, timeout);
             }
             RequestCommand::Read(id)
             | RequestCommand::Drop(id)
@@ -116,13 +118,13 @@ impl Requests {
                 Ok(Reply::Done)
             }
             RequestCommand::Read(id) => {
-                self.on_read(cx, swim, id.stream);
+                self.on_read(cx, transport, id.stream);
                 Ok(Reply::Done)
             }
             RequestCommand::Answer { id, body } => {
                 if let Some(open) = delivered(&mut self.open, id.stream) {
                     open.stage = Stage::Answering { rest: body, credit: WINDOW };
-                    self.send_answer(cx, swim, id.stream);
+                    self.send_answer(cx, transport, id.stream);
                 } else if self.end_local(cx, id.stream) {
                     emit(cx, id, RequestEvent::Part(body));
                     emit(cx, id, RequestEvent::Answered);
@@ -131,35 +133,35 @@ impl Requests {
             }
             RequestCommand::Refuse { id, reason } => {
                 if let Some(open) = delivered(&mut self.open, id.stream) {
-                    open.send(cx, swim, &mut self.rng, FrameBody::Refused(&reason));
-                    self.end(cx, swim, id.stream);
+                    open.send(cx, transport, &mut self.rng, FrameBody::Refused(&reason));
+                    self.end(cx, transport, id.stream);
                 } else if self.end_local(cx, id.stream) {
-                    let member = swim.me.to_string();
+                    let member = members.local.name.to_string();
                     emit(cx, id, RequestEvent::Failed(RequestError::Refused { member, reason }));
                 }
                 Ok(Reply::Done)
             }
             RequestCommand::Upgrade(id) => {
                 if let Some(open) = delivered(&mut self.open, id.stream) {
-                    open.send(cx, swim, &mut self.rng, FrameBody::Upgrade);
+                    open.send(cx, transport, &mut self.rng, FrameBody::Upgrade);
                     open.become_channel(cx);
                 }
                 Ok(Reply::Done)
             }
             RequestCommand::Write { id, bytes } => {
                 let open = self.open.get_mut(&id.stream);
-                if let Some(Err(error)) = open.map(|open| open.write(cx, swim, &mut self.rng, &bytes)) {
-                    self.end(cx, swim, id.stream);
+                if let Some(Err(error)) = open.map(|open| open.write(cx, transport, &mut self.rng, &bytes)) {
+                    self.end(cx, transport, id.stream);
                     emit(cx, id, RequestEvent::Failed(error));
                 }
                 Ok(Reply::Done)
             }
             RequestCommand::Drop(id) if self.is_local(id.stream) => {
-                self.on_failed(cx, swim, id.stream, "the request was dropped");
+                self.on_failed(cx, transport, id.stream, "the request was dropped");
                 Ok(Reply::Done)
             }
             RequestCommand::Drop(id) => {
-                self.end(cx, swim, id.stream);
+                self.end(cx, transport, id.stream);
                 Ok(Reply::Done)
             }
         };
@@ -176,82 +178,102 @@ impl Requests {
     }
 
     /// The stream of an own request is connected.
-    pub(crate) fn on_connected(&mut self, cx: &mut Context, swim: &Swim, id: StreamId) {
+    pub(crate) fn on_connected(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        transport: &Transport,
+        id: StreamId,
+    ) {
         let Some(open) = self.open.get_mut(&id) else { return };
         let Stage::Opening { body } = &open.stage else { return };
         let (size, to) = (body.len() as u32, open.peer.clone());
         open.send(
             cx,
-            swim,
+            transport,
             &mut self.rng,
-            FrameBody::Open { size, to: &to, from: &swim.me, reuse: open.reuse },
+            FrameBody::Open { size, to: &to, from: &members.local.name, reuse: open.reuse },
         );
     }
 
     /// Admits or refuses a request on a stream that another member opened.
-    pub(crate) fn on_open(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId, message: &[u8]) {
+    pub(crate) fn on_open(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        transport: &mut Transport,
+        id: StreamId,
+        message: &[u8],
+    ) {
         let frame = match Frame::decode(message) {
             Ok(frame) => frame,
-            Err(error) => return swim.refuse_stream(cx, id, malformed("request", error)),
+            Err(error) => return transport.refuse_stream(cx, id, malformed("request", error)),
         };
         let FrameBody::Open { size, to, from, reuse } = frame.content else {
-            return swim.refuse_stream(cx, id, UNEXPECTED);
+            return transport.refuse_stream(cx, id, UNEXPECTED);
         };
         let size = size as usize;
-        let refusal = admission(swim, to, size, self.bytes)
-            .or_else(|| self.make_room(cx, swim, true, from).err().map(Refusal::Other));
+        let refusal = admission(members, to, size, self.bytes)
+            .or_else(|| self.make_room(cx, transport, true, from).err().map(Refusal::Other));
         let mut open =
             OpenRequest::new(id, from.into(), Stage::Arriving { body: BytesMut::new() }, self.rng.u64());
         (open.send_nonce, open.received, open.size) = (frame.tag, 1, size);
         open.limit(cx.now, REQUEST_TIME_MAX);
         if let Some(refusal) = refusal {
-            open.refuse(cx, swim, &mut self.rng, refusal);
-            return swim.drop_stream(cx, id);
+            open.refuse(cx, transport, &mut self.rng, refusal);
+            return transport.drop_stream(cx, id);
         }
-        swim.streams.set_purpose(id, Purpose::Request);
+        transport.streams.set_purpose(id, Purpose::Request);
         open.await_frame(cx);
         cx.timers.set(Key::KeepAlive(id), cx.now + KEEPALIVE_INTERVAL);
         open.reuse = reuse && self.can_keep_stream(cx);
         let (tag, reuse) = (open.receive_nonce, open.reuse);
-        open.send(cx, swim, &mut self.rng, FrameBody::Continue { tag, reuse });
+        open.send(cx, transport, &mut self.rng, FrameBody::Continue { tag, reuse });
         self.bytes += size;
         self.open.insert(id, open);
     }
 
     /// A further message has arrived on the stream of a request.
-    pub(crate) fn on_frame(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId, message: &[u8]) {
+    pub(crate) fn on_frame(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        transport: &mut Transport,
+        id: StreamId,
+        message: &[u8],
+    ) {
         let Some(open) = self.open.get_mut(&id) else { return };
         let frame = match Frame::decode(message) {
             Ok(frame) if frame.tag == open.receive_nonce && frame.count == open.received => frame,
             Ok(_) => {
                 let refusal = Refusal::Other("the message belongs to a different request");
-                return swim.refuse_stream(cx, id, refusal);
+                return transport.refuse_stream(cx, id, refusal);
             }
-            Err(error) => return swim.refuse_stream(cx, id, malformed("request", error)),
+            Err(error) => return transport.refuse_stream(cx, id, malformed("request", error)),
         };
         open.received = open.received.wrapping_add(1);
         open.await_frame(cx);
         let request = open.id;
         match (frame.content, &mut open.stage) {
             (content, Stage::Channel(_)) => {
-                if !open.on_channel_frame(cx, swim, &mut self.rng, content) {
-                    swim.refuse_stream(cx, id, UNEXPECTED);
+                if !open.on_channel_frame(cx, transport, &mut self.rng, content) {
+                    transport.refuse_stream(cx, id, UNEXPECTED);
                 }
             }
             (FrameBody::Upgrade, Stage::Sent { unread: 0 }) if open.may_upgrade => open.become_channel(cx),
             (FrameBody::Alive, _) if id.is_accepted() => {}
-            (FrameBody::Alive, _) => open.send(cx, swim, &mut self.rng, FrameBody::Alive),
+            (FrameBody::Alive, _) => open.send(cx, transport, &mut self.rng, FrameBody::Alive),
             (FrameBody::Continue { tag, reuse }, Stage::Opening { body }) => {
                 open.reuse &= reuse;
                 let body = core::mem::take(body);
                 (open.send_nonce, open.stage) = (tag, Stage::Sent { unread: 0 });
-                open.send_request(cx, swim, &mut self.rng, body);
+                open.send_request(cx, transport, &mut self.rng, body);
                 let peer = open.peer.clone();
-                self.dial_next(cx, swim, &peer);
+                self.dial_next(cx, transport, &peer);
             }
             (FrameBody::Refused(why), Stage::Opening { .. } | Stage::Sent { unread: 0 }) => {
                 let error = RequestError::Refused { member: open.peer.to_string(), reason: why.into() };
-                self.end(cx, swim, id);
+                self.end(cx, transport, id);
                 emit(cx, request, RequestEvent::Failed(error));
             }
             (FrameBody::Part { bytes, last }, Stage::Sent { unread }) if *unread < WINDOW => {
@@ -260,14 +282,14 @@ impl Requests {
                     emit(cx, request, RequestEvent::Part(Bytes::copy_from_slice(bytes)));
                 }
                 if last {
-                    self.on_answered(cx, swim, id);
+                    self.on_answered(cx, transport, id);
                     emit(cx, request, RequestEvent::Answered);
                 }
             }
             (FrameBody::Part { bytes, last }, Stage::Arriving { body }) => {
                 let size = body.len() + bytes.len();
                 if size > open.size || last && size < open.size {
-                    return swim.refuse_stream(cx, id, UNEXPECTED);
+                    return transport.refuse_stream(cx, id, UNEXPECTED);
                 }
                 body.extend_from_slice(bytes);
                 if last {
@@ -278,61 +300,67 @@ impl Requests {
             }
             (FrameBody::Read, Stage::Answering { credit, .. }) => {
                 *credit = (*credit + 1).min(WINDOW);
-                self.send_answer(cx, swim, id);
+                self.send_answer(cx, transport, id);
             }
             // The client was still reading when the last part was sent.
             (FrameBody::Read, Stage::Idle) if id.is_accepted() => {}
             (FrameBody::Open { size, to, .. }, Stage::Idle) if id.is_accepted() => {
-                if let Some(refusal) = admission(swim, to, size as usize, self.bytes) {
-                    open.refuse(cx, swim, &mut self.rng, refusal);
-                    return self.end(cx, swim, id);
+                if let Some(refusal) = admission(members, to, size as usize, self.bytes) {
+                    open.refuse(cx, transport, &mut self.rng, refusal);
+                    return self.end(cx, transport, id);
                 }
                 (open.stage, open.size) = (Stage::Arriving { body: BytesMut::new() }, size as usize);
                 open.limit(cx.now, REQUEST_TIME_MAX);
                 self.bytes += open.size;
                 cx.timers.set(Key::KeepAlive(id), cx.now + KEEPALIVE_INTERVAL);
             }
-            _ => swim.refuse_stream(cx, id, UNEXPECTED),
+            _ => transport.refuse_stream(cx, id, UNEXPECTED),
         }
     }
 
     /// The application has read a part of an answer.
-    fn on_read(&mut self, cx: &mut Context, swim: &Swim, id: StreamId) {
+    fn on_read(&mut self, cx: &mut Context, transport: &Transport, id: StreamId) {
         let Some(open) = self.open.get_mut(&id) else { return };
         if let Stage::Sent { unread: unread @ 1.. } = &mut open.stage {
             *unread -= 1;
-            open.send(cx, swim, &mut self.rng, FrameBody::Read);
+            open.send(cx, transport, &mut self.rng, FrameBody::Read);
         } else {
-            open.on_channel_read(cx, swim, &mut self.rng);
+            open.on_channel_read(cx, transport, &mut self.rng);
         }
     }
 
     /// Sends as much of an answer as the window allows.
-    fn send_answer(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId) {
+    fn send_answer(&mut self, cx: &mut Context, transport: &mut Transport, id: StreamId) {
         let Some(open) = self.open.get_mut(&id) else { return };
         while let Stage::Answering { rest, credit: credit @ 1.. } = &mut open.stage {
             *credit -= 1;
             let part = rest.split_to(rest.len().min(PART));
             let last = rest.is_empty();
-            open.send(cx, swim, &mut self.rng, FrameBody::Part { bytes: &part, last });
+            open.send(cx, transport, &mut self.rng, FrameBody::Part { bytes: &part, last });
             if last {
-                return self.on_answered(cx, swim, id);
+                return self.on_answered(cx, transport, id);
             }
         }
     }
 
     /// Sends a keep-alive. For a request without a stream, the timer is its timeout.
-    pub(crate) fn on_keepalive(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId) {
+    pub(crate) fn on_keepalive(&mut self, cx: &mut Context, transport: &mut Transport, id: StreamId) {
         if self.open.get(&id).is_some_and(|open| matches!(open.stage, Stage::Local | Stage::Queued { .. })) {
-            self.on_failed(cx, swim, id, "it timed out");
+            self.on_failed(cx, transport, id, "it timed out");
         } else if let Some(open) = self.open.get_mut(&id) {
-            open.send(cx, swim, &mut self.rng, FrameBody::Alive);
+            open.send(cx, transport, &mut self.rng, FrameBody::Alive);
             cx.timers.set(Key::KeepAlive(id), cx.now + KEEPALIVE_INTERVAL);
         }
     }
 
     /// The stream of a request has failed.
-    pub(crate) fn on_failed(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId, reason: &str) {
+    pub(crate) fn on_failed(
+        &mut self,
+        cx: &mut Context,
+        transport: &mut Transport,
+        id: StreamId,
+        reason: &str,
+    ) {
         let Some(open) = self.forget(cx, id) else { return };
         let reason = match open.timeout {
             _ if cx.now < open.until => reason.to_string(),
@@ -342,7 +370,7 @@ impl Requests {
         let member = open.peer.to_string();
         let event = match open.stage {
             Stage::Opening { .. } | Stage::Queued { .. } => {
-                self.dial_next(cx, swim, &member);
+                self.dial_next(cx, transport, &member);
                 RequestEvent::Failed(RequestError::NotReached { member, reason })
             }
             Stage::Sent { .. } | Stage::Local | Stage::Channel(_) => {
@@ -355,11 +383,11 @@ impl Requests {
         emit(cx, open.id, event);
     }
 
-    pub(super) fn end(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId) {
+    pub(super) fn end(&mut self, cx: &mut Context, transport: &mut Transport, id: StreamId) {
         let Some(open) = self.forget(cx, id) else { return };
-        swim.drop_stream(cx, id);
+        transport.drop_stream(cx, id);
         if matches!(open.stage, Stage::Opening { .. }) {
-            self.dial_next(cx, swim, &open.peer);
+            self.dial_next(cx, transport, &open.peer);
         }
     }
 
@@ -378,9 +406,9 @@ fn delivered(open: &mut BTreeMap<StreamId, OpenRequest>, id: StreamId) -> Option
 }
 
 /// Why another member's request cannot be taken, if so. `held`: the bytes of those that are under way.
-fn admission(swim: &Swim, to: &str, size: usize, held: usize) -> Option<Refusal> {
-    if *to != *swim.me {
-        Some(swim.not_this_node(to))
+fn admission(members: &Members, to: &str, size: usize, held: usize) -> Option<Refusal> {
+    if *to != *members.local.name {
+        Some(members.not_this_node(to))
     } else if size > REQUEST_MAX {
         Some(Refusal::TooLarge { what: "request", size: size as u64, limit: REQUEST_MAX as u64 })
     } else {

@@ -32,14 +32,18 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
+use crate::cluster::Cluster;
 use crate::config::Config;
 pub(crate) use crate::context::reply;
 use crate::context::timers::{Key, Tick};
 use crate::context::{Context, release_if_empty};
+use crate::gossip::broadcast::count_dropped;
+use crate::gossip::random::{Class, Waiter};
 use crate::interface::command::{CommandError, Reply, Token};
 use crate::interface::event::QueryId;
 use crate::interface::lamport::{LamportClock, LamportTime};
 use crate::interface::time::Time;
+use crate::members::table::Members;
 use crate::serf::events::coalesce::MemberCoalescer;
 use crate::serf::events::dedup::{EventBuffer, QueryBuffer};
 use crate::serf::events::delivery::EventDelivery;
@@ -52,8 +56,6 @@ use crate::serf::queries::open_queries::{OpenQuery, PendingQuery};
 use crate::serf::restart::restore::Restored;
 use crate::serf::restart::snapshot::Snapshot;
 use crate::swim::Swim;
-use crate::swim::spreading::gossip::{Class, Waiter};
-use crate::swim::table::members::Members;
 use crate::wire::message::MessageType;
 
 /// The three clocks of the cluster as this node has witnessed them.
@@ -208,19 +210,20 @@ impl Serf {
     pub(crate) fn broadcast(
         &mut self,
         cx: &mut Context,
+        cluster: &mut Cluster,
         swim: &mut Swim,
         class: Class,
         bytes: Bytes,
         waiter: Option<Waiter>,
     ) {
-        if bytes.len() > swim.message_max(cx) {
-            return self.offer(cx, swim, &bytes);
+        if bytes.len() > cluster.transport.message_max(cx) {
+            return self.offer(cx, cluster, swim, &bytes);
         }
-        let mut depth_max = depth_max(&cx.config, &swim.members);
+        let mut depth_max = depth_max(&cx.config, &cluster.members);
         if bug!(cx, DoublesLimits) {
             depth_max *= 2;
         }
-        swim.broadcast(cx, class, bytes, waiter, depth_max);
+        cluster.gossip.broadcast(cx, &cluster.members, class, bytes, waiter, depth_max);
     }
 
     /// Begins to wait for a broadcast, for the configured time at most.
@@ -240,6 +243,7 @@ impl Serf {
     pub(crate) fn on_broadcast_done(
         &mut self,
         cx: &mut Context,
+        cluster: &mut Cluster,
         swim: &mut Swim,
         waiter: Waiter,
         in_time: bool,
@@ -249,20 +253,20 @@ impl Serf {
             Some(Wait::Command { token, late }) => {
                 reply(cx, token, if in_time { Ok(Reply::Done) } else { Err(late) })
             }
-            Some(Wait::Leave) => self.leave_on(cx, swim),
-            Some(Wait::Receipts(tally)) => self.request_receipts(cx, swim, waiter, tally),
+            Some(Wait::Leave) => self.leave_on(cx, cluster, swim),
+            Some(Wait::Receipts(tally)) => self.request_receipts(cx, cluster, swim, waiter, tally),
             None => {}
         }
     }
 
     /// Trims the queues, and warns of deep ones (`core/docs/serf.md#queues`).
-    pub(crate) fn on_queue_check(&mut self, cx: &mut Context, swim: &mut Swim) {
+    pub(crate) fn on_queue_check(&mut self, cx: &mut Context, cluster: &mut Cluster) {
         cx.timers.set_tick(Tick::QueueCheck, cx.now + cx.config.queues.check_interval);
-        let depth_max = depth_max(&cx.config, &swim.members);
+        let depth_max = depth_max(&cx.config, &cluster.members);
         for (class, queue) in [(Class::Intent, "Intent"), (Class::Event, "Event"), (Class::Query, "Query")] {
-            let depth = swim.waiting(class);
-            let dropped = swim.gossip.prune(cx, class, depth_max);
-            swim.count_dropped(cx, dropped);
+            let depth = cluster.gossip.waiting(class);
+            let dropped = cluster.gossip.queues.prune(cx, class, depth_max);
+            count_dropped(cx, &cluster.members, dropped);
             if depth >= cx.config.queues.depth_warning {
                 cx.event(crate::interface::event::Event::QueueWarning { queue, depth, dropped });
             }

@@ -7,14 +7,15 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::iter;
 
+use crate::cluster::Cluster;
 use crate::context::Context;
+use crate::gossip::random::Class;
 use crate::interface::lamport::LamportTime;
 use crate::interface::time::Time;
+use crate::members::member::{Member, Status};
 use crate::serf::events::dedup::EVENTS_PER_TIME_MAX;
 use crate::serf::{Serf, user_message};
 use crate::swim::Swim;
-use crate::swim::spreading::gossip::Class;
-use crate::swim::table::member::{Member, Status};
 use crate::wire::serf_message::{Join, Leave, PushPull, UserEvent, encode_push_pull};
 
 impl Serf {
@@ -53,6 +54,7 @@ impl Serf {
     pub(crate) fn merge_state(
         &mut self,
         cx: &mut Context,
+        cluster: &mut Cluster,
         swim: &mut Swim,
         state: &PushPull<'_>,
         ignore_old: bool,
@@ -75,21 +77,21 @@ impl Serf {
         for (node, mut ltime) in statuses().filter(|(node, _)| left.contains(node)) {
             // Unless it is left here too: two members that agree would raise the time and their clocks with each
             // push/pull, as Serf's do.
-            if swim.members.get(node).is_none_or(|member| member.status != Status::Left) {
+            if cluster.members.get(node).is_none_or(|member| member.status != Status::Left) {
                 ltime = LamportTime(ltime.0.saturating_add(1));
             }
-            self.merge_leave(cx, swim, &Leave { ltime, node, prune: false });
+            self.merge_leave(cx, cluster, swim, &Leave { ltime, node, prune: false });
         }
         for (node, ltime) in statuses().filter(|(node, _)| !left.contains(node)) {
-            self.on_join_intent(cx, swim, &Join { ltime, node });
+            self.on_join_intent(cx, &mut cluster.members, &Join { ltime, node });
         }
-        if ignore_old && self.joined == Time::ZERO && swim.others_alive() {
+        if ignore_old && self.joined == Time::ZERO && cluster.members.others_alive() {
             self.joined = cx.now;
         }
         // A former member catches up on missed events, however it rejoins.
-        let is_former = !swim.is_new && self.has_participated(cx);
+        let is_former = !cluster.members.local.is_new() && self.has_participated(cx);
         if ignore_old && !is_former && state.event_ltime <= self.clocks.event.now() {
-            if swim.others_alive() {
+            if cluster.members.others_alive() {
                 self.start_participating(cx, state.event_ltime);
             }
             self.events.raise_min(state.event_ltime);
@@ -105,18 +107,18 @@ impl Serf {
         for event in events.take(events_max) {
             self.on_user_event(cx, &event);
         }
-        if swim.others_alive() {
-            swim.is_new = false;
+        if cluster.members.others_alive() {
+            cluster.members.local.mark_joined();
             self.start_participating(cx, LamportTime(1));
         }
     }
 
     /// Applies a leave from a peer's state. If the member is alive here, one side is outdated, so the intent is
     /// gossiped for the member to refute. (Serf does not, and may show a returned member as leaving until it restarts.)
-    fn merge_leave(&mut self, cx: &mut Context, swim: &mut Swim, leave: &Leave<'_>) {
-        let lives = swim.members.get(leave.node).is_some_and(|member| member.status == Status::Alive);
-        if self.on_leave_intent(cx, swim, leave) && lives {
-            self.broadcast(cx, swim, Class::Intent, user_message(|out| leave.encode(out)), None);
+    fn merge_leave(&mut self, cx: &mut Context, cluster: &mut Cluster, swim: &mut Swim, leave: &Leave<'_>) {
+        let lives = cluster.members.get(leave.node).is_some_and(|member| member.status == Status::Alive);
+        if self.on_leave_intent(cx, cluster, swim, leave) && lives {
+            self.broadcast(cx, cluster, swim, Class::Intent, user_message(|out| leave.encode(out)), None);
         }
     }
 }

@@ -8,7 +8,7 @@ impl Node {
     /// Returns the current usage and the limit of each of the node's tables, queues and buffers. This is cheap to call.
     pub fn holdings(&self) -> impl Iterator<Item = ResourceUsage> + '_ {
         let config = self.config();
-        let layers = self.swim.holdings(config).into_iter().chain(self.serf.holdings(config));
+        let layers = self.swim.holdings(&self.cluster, config).into_iter().chain(self.serf.holdings(config));
         let layers = layers.chain(self.cx.trouble_log.holdings());
         let layers = layers.chain(self.registry.iter().flat_map(|registry| registry.holdings(config)));
         layers.chain(self.requests.iter().flat_map(|requests| requests.holdings(config)))
@@ -21,7 +21,7 @@ impl Node {
     /// that sends updates to fixed neighbors instead of random members.
     #[must_use]
     pub fn knows_update(&self, id: u64) -> bool {
-        self.swim.rings.knows(id)
+        self.cluster.gossip.rings.knows(id)
     }
 
     /// Returns when the oldest buffered *intent* arrived, or `None` if there is none. An intent announces that a member

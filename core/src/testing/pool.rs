@@ -13,11 +13,11 @@ use crate::interface::error::Misuse;
 use crate::interface::input::Input;
 use crate::interface::output::Output;
 use crate::interface::time::Time;
+use crate::members::table::Lent;
 use crate::node::Node;
 use crate::node::state_cache::StateCache;
 use crate::registry::record::Record;
-use crate::swim::packets::Scratch;
-use crate::swim::table::members::Lent;
+use crate::transport::packets::Scratch;
 
 /// Distinct configurations that are cached. The oldest is evicted.
 const SETTINGS_MAX: usize = 8;
@@ -129,8 +129,8 @@ impl Node {
     #[doc(hidden)]
     #[inline]
     pub fn hot_allocations(&self, mut visit: impl FnMut(*const u8, usize)) {
-        visit(self.swim.me.as_ptr(), self.swim.me.len());
-        if let Some(neighbor) = self.swim.members.cached_neighbor() {
+        visit(self.cluster.members.local.name.as_ptr(), self.cluster.members.local.name.len());
+        if let Some(neighbor) = self.cluster.members.cached_neighbor() {
             visit(from_ref(neighbor).cast(), size_of_val(neighbor));
         }
         if let Some(client) = &self.serf.coordinates {
@@ -150,15 +150,15 @@ impl Node {
             settings.push(self.cx.config.clone());
             self.cx.config.clone()
         });
-        self.swim.packets.share(&shared);
+        self.cluster.transport.packets.share(&shared);
         self.cx.config = shared;
     }
 
     /// Lends the node what is shared; called again, takes it back.
     fn exchange_memory(&mut self, shared: &mut Shared) {
-        swap(&mut self.swim.members.lent, &mut shared.members);
+        swap(&mut self.cluster.members.lent, &mut shared.members);
         swap(&mut self.state_cache, &mut shared.states);
-        self.swim.packets.swap_scratch(&mut shared.scratch);
+        self.cluster.transport.packets.swap_scratch(&mut shared.scratch);
         if let Some(registry) = &mut self.registry {
             swap(&mut registry.table.pool, &mut shared.records);
         }

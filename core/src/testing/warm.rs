@@ -6,16 +6,15 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::config::Config;
-use crate::context::timers::Key;
 use crate::interface::error::ConfigError;
 use crate::interface::lamport::LamportTime;
 use crate::interface::time::Time;
 use crate::interface::view::View;
+use crate::members::member::{Identity, Member, State, Status, Versions};
+use crate::members::meta::encode_meta;
+use crate::members::table::Members;
 use crate::node::Node;
 use crate::serf::restart::restore::Restored;
-use crate::swim::table::member::{Identity, Member, State, Status, Versions};
-use crate::swim::table::members::Members;
-use crate::swim::table::meta::encode_meta;
 
 /// The Lamport time of all joins.
 const JOINED: LamportTime = LamportTime(1);
@@ -81,13 +80,9 @@ impl Node {
             snapshot.alive.sort();
         }
         let mut node = Node::restore(config, seed, now, &snapshot)?;
-        node.swim.members = Members::converged(view, node.swim.me.clone());
-        node.swim.is_new = false;
-        node.swim.skip_first_port_test();
-        node.cx.timers.cancel(&Key::Young);
-        node.cx.timers.release_if_empty();
-        node.swim.own_failures.on_other_member(&node.cx);
-        node.swim.plan_push_pull(&mut node.cx);
+        node.cluster.members = Members::converged(view, node.cluster.members.local.clone());
+        node.cluster.members.local.mark_joined();
+        node.swim.skip_startup(&mut node.cx, &node.cluster.members);
         // It joined long ago: drop the outputs of its start.
         node.keep_writes();
         Ok(node)

@@ -8,14 +8,16 @@ use bytes::Bytes;
 use crate::interface::error::{Malformed, Refusal};
 use crate::interface::input::StreamId;
 use crate::interface::output::StreamAction;
+use crate::members::member::{Member, State};
 use crate::node::Node;
 use crate::node::state_cache::{CacheKey, Counts, SentState};
 use crate::registry::anti_entropy::sync::{PeerDigests, plan_sync};
 use crate::serf::departures::{departed_digest, shares_departures};
 use crate::swim::claims::admission::datacenter_refusal;
-use crate::swim::joining::join_table::JoinId;
-use crate::swim::joining::streams::Purpose;
-use crate::swim::table::member::{Member, State};
+use crate::swim::joining::first_attempt::shorten_first_attempt;
+use crate::swim::joining::push_pull::{exchange_after_join, start_push_pull, state_nodes, verify_versions};
+use crate::swim::joining::reconnect::{is_for_predecessor, is_own_cluster};
+use crate::transport::streams::{JoinId, Purpose};
 use crate::wire::frame::{self, PushPull, Side, StreamRefusal};
 use crate::wire::message::PushNode;
 use crate::wire::serf_message::{self, Departures, Digests, SerfType};
@@ -28,11 +30,11 @@ impl Node {
     pub(super) fn send_state(&mut self, id: StreamId, join: bool, side: Side, theirs: Option<Digests>) {
         let extension = self.extension(theirs);
         // Each encrypted state is unique, so it cannot be cached.
-        let bytes = if self.state_cache.is_some() && self.swim.packets.keyring().is_empty() {
+        let bytes = if self.state_cache.is_some() && self.cluster.transport.packets.keyring().is_empty() {
             self.shared_state(join, side, &extension)
         } else {
             let (message, sealed) = (self.own_state(join, None, &extension), self.is_encrypted(id));
-            self.swim.packets.close_frame(&mut self.cx, &message, side, sealed)
+            self.cluster.transport.packets.close_frame(&mut self.cx, &message, side, sealed)
         };
         self.cx.stream(id, StreamAction::Send(bytes));
     }
@@ -48,16 +50,16 @@ impl Node {
             return Vec::new();
         }
         let records = self.registry.as_ref().and_then(|registry| registry.table.absent_digest());
-        self.serf.encode_departures(&mut self.cx, &self.swim, records, theirs)
+        self.serf.encode_departures(&mut self.cx, &self.cluster.members, records, theirs)
     }
 
     /// The encoded state; `first` precedes all members.
     pub(super) fn own_state(&self, join: bool, first: Option<&Member>, extension: &[u8]) -> Vec<u8> {
         let mut user_state = Vec::new();
-        self.serf.encode_state(self.swim.members.trie().iter(), &self.registry_digest(), &mut user_state);
+        self.serf.encode_state(self.cluster.members.trie().iter(), &self.registry_digest(), &mut user_state);
         user_state.extend_from_slice(extension);
         let mut message = Vec::new();
-        let nodes = first.and_then(PushNode::of).into_iter().chain(self.swim.state_nodes());
+        let nodes = first.and_then(PushNode::of).into_iter().chain(state_nodes(&self.cluster.members));
         frame::encode_push_pull(join, nodes, &user_state, &mut message);
         message
     }
@@ -69,14 +71,14 @@ impl Node {
         self.serf.encode_clocks(&self.registry_digest(), &mut serf_state);
         serf_state.extend_from_slice(extension);
         let key = CacheKey { join, side, config: &config, serf_state };
-        let view = self.swim.members.view();
+        let view = self.cluster.members.view();
         if let Some(bytes) = self.state_cache.as_mut().and_then(|states| states.sent(view, &key)) {
             return bytes;
         }
         let message = self.own_state(join, None, extension);
-        let bytes = self.swim.packets.close_frame(&mut self.cx, &message, side, false);
+        let bytes = self.cluster.transport.packets.close_frame(&mut self.cx, &message, side, false);
         if let Some(states) = &mut self.state_cache {
-            states.insert(SentState::new(bytes.clone(), message.len(), self.swim.members.view(), key));
+            states.insert(SentState::new(bytes.clone(), message.len(), self.cluster.members.view(), key));
         }
         bytes
     }
@@ -86,21 +88,21 @@ impl Node {
         let Some(sent) = self.state_cache.as_mut().and_then(|states| states.received(data)) else {
             return false;
         };
-        let Some(stream) = self.swim.streams.current(id) else { return false };
+        let Some(stream) = self.cluster.transport.streams.current(id) else { return false };
         let side = stream.decoder.side();
         let first = stream.decoder.is_unused() && !matches!(stream.purpose, Purpose::Ping { .. });
-        let plain = self.swim.packets.keyring().is_empty();
-        let view = self.swim.members.view();
+        let plain = self.cluster.transport.packets.keyring().is_empty();
+        let view = self.cluster.members.view();
         // A node whose name is in doubt needs its own entry even if that is unchanged.
         if !first
             || !plain
-            || self.swim.own_name.is_in_doubt()
+            || self.cluster.members.local.is_name_in_doubt()
             || !sent.is_compatible(side, &self.cx.config, view)
         {
             return false;
         }
         let relevant = sent.relevant_members(view, self.swim.suspects());
-        if self.swim.verify_versions(relevant.iter().filter_map(PushNode::of)).is_err() {
+        if verify_versions(&self.cluster.members, relevant.iter().filter_map(PushNode::of)).is_err() {
             // The refusal must name the first incompatible member of the full state.
             return false;
         }
@@ -117,23 +119,27 @@ impl Node {
     /// Replies with this node's current state, then merges the peer's.
     pub(super) fn answer_push_pull(&mut self, id: StreamId, state: &PushPull<'_>) {
         let nodes = state.nodes.clone().filter_map(Result::ok);
-        let is_misdirected =
-            !state.join && self.swim.is_for_predecessor(nodes) && !bug!(self.cx, MergesStrangers);
+        let is_misdirected = !state.join
+            && is_for_predecessor(&self.cluster.members, nodes)
+            && !bug!(self.cx, MergesStrangers);
         if let Some(refusal) = self.other_cluster(state).or(is_misdirected.then_some(ADDRESS_REUSED)) {
             return self.refuse_stream(id, StreamRefusal { refusal, reply: true });
         }
         // Most clusters have no former members, and need not decode the state twice.
-        let theirs =
-            self.serf.has_departures(&self.swim).then(|| decode_state(state.user_state).ok()?.1).flatten();
+        let theirs = self
+            .serf
+            .has_departures(&self.cluster.members)
+            .then(|| decode_state(state.user_state).ok()?.1)
+            .flatten();
         self.send_state(id, state.join, Side::Accepted, theirs.map(|it| it.digests));
         match self.merge(id, state, None) {
-            Ok(_) => self.swim.drop_stream(&mut self.cx, id),
+            Ok(_) => self.cluster.transport.drop_stream(&mut self.cx, id),
             Err(refusal) => self.refuse_stream(id, StreamRefusal { refusal, reply: false }),
         }
     }
 
     pub(super) fn on_push_pull_reply(&mut self, id: StreamId, state: &PushPull<'_>) {
-        let Some(stream) = self.swim.streams.current(id) else { return };
+        let Some(stream) = self.cluster.transport.streams.current(id) else { return };
         let (peer, join) = (stream.peer, stream.purpose.join());
         let expected = match &stream.purpose {
             Purpose::Identify(member) => Some(member.name.clone()),
@@ -146,20 +152,22 @@ impl Node {
             }
             _ => self.merge(id, state, join),
         };
-        let Node { cx, swim, registry, .. } = self;
+        let Node { cx, cluster, swim, registry, .. } = self;
         let digest = match merged {
             Ok(digest) => digest,
-            Err(refusal) => return swim.refuse_stream(cx, id, refusal),
+            Err(refusal) => return swim.refuse_state(cx, cluster, id, refusal),
         };
-        swim.stream_done(cx, id, itself);
+        swim.stream_done(cx, &mut cluster.transport, id, itself);
         if join.is_some() && !itself {
-            swim.exchange_after_join(cx);
+            exchange_after_join(cx);
         }
         if expected.is_none() {
-            registry.iter_mut().for_each(|it| it.on_peer_digest(cx, swim, peer, digest));
+            registry.iter_mut().for_each(|it| {
+                it.on_peer_digest(cx, &mut cluster.members, &mut cluster.transport, peer, digest)
+            });
         } else if !itself {
             // The peer has not seen this node's state yet. If the stream table is full, a periodic push/pull brings it.
-            let _ = swim.dial(cx, peer, Purpose::Reconnect);
+            let _ = cluster.transport.dial(cx, peer, Purpose::Reconnect);
         }
     }
 
@@ -167,18 +175,21 @@ impl Node {
     fn is_expected_peer(&self, state: &PushPull<'_>, name: &str, addr: SocketAddr) -> bool {
         let remembered =
             |other: &str| if other == name { Some(addr) } else { self.serf.remembered_addr(other) };
-        self.swim.is_own_cluster(state.nodes.clone().filter_map(Result::ok), remembered)
+        is_own_cluster(&self.cluster.members, state.nodes.clone().filter_map(Result::ok), remembered)
             || bug!(self.cx, MergesStrangers)
     }
 
     /// Whether a state must be this node's own: any other node would list itself. Always `false` once this node knows
     /// live members.
     fn is_itself(&self, state: &PushPull<'_>) -> bool {
-        if self.swim.others_alive() {
+        if self.cluster.members.others_alive() {
             return false;
         }
         let own = |node: Result<PushNode<'_>, _>| {
-            node.is_ok_and(|node| *node.name == *self.swim.me && node.addr == self.swim.addr.ip())
+            node.is_ok_and(|node| {
+                *node.name == *self.cluster.members.local.name
+                    && node.addr == self.cluster.members.local.addr.ip()
+            })
         };
         state.nodes.clone().next().is_some() && state.nodes.clone().all(own)
     }
@@ -199,13 +210,15 @@ impl Node {
         state: &PushPull<'a>,
         join: Option<JoinId>,
     ) -> Result<PeerDigests<'a>, Refusal> {
-        let Some(stream) = self.swim.streams.current(id) else { return Ok(PeerDigests::default()) };
+        let Some(stream) = self.cluster.transport.streams.current(id) else {
+            return Ok(PeerDigests::default());
+        };
         let peer = stream.peer;
         if state.nodes.clone().next().is_none() && state.user_state.is_empty() {
             // The peer only wants to know who is at this address.
             return Ok(PeerDigests::default());
         }
-        let ignore_old = self.swim.skips_old_events(&self.cx, join);
+        let ignore_old = self.swim.skips_old_events(&self.cx, &self.cluster.members, join);
         let mut odd = 0usize;
         for node in state.nodes.clone() {
             odd += usize::from(node.is_err());
@@ -215,13 +228,13 @@ impl Node {
         }
         let nodes = || state.nodes.clone().filter_map(Result::ok);
         self.other_cluster(state).map_or(Ok(()), Err)?;
-        self.swim.verify_versions(nodes())?;
+        verify_versions(&self.cluster.members, nodes())?;
         self.cx.metrics.push_pulls += 1;
         if !(join.is_some() && bug!(self.cx, LearnsNothing)) {
-            self.swim.merge_nodes(&mut self.cx, peer, nodes());
+            self.swim.merge_nodes(&mut self.cx, &mut self.cluster, peer, nodes());
         }
         self.deliver_notices();
-        self.swim.shorten_first_attempt(&mut self.cx);
+        shorten_first_attempt(&mut self.cx, &self.cluster.members);
         if state.user_state.is_empty() {
             return Ok(PeerDigests::default());
         }
@@ -229,8 +242,14 @@ impl Node {
             Ok((state, departures)) => {
                 let departures = departures.filter(|_| shares_departures(&self.cx.config));
                 let absent = departures.and_then(|it| self.merge_departures(&it, id));
-                self.serf.merge_state(&mut self.cx, &mut self.swim, &state, ignore_old);
-                self.serf.resend_prunes(&mut self.cx, &mut self.swim, (peer, id.is_accepted()), &state);
+                self.serf.merge_state(&mut self.cx, &mut self.cluster, &mut self.swim, &state, ignore_old);
+                self.serf.resend_prunes(
+                    &mut self.cx,
+                    &self.cluster.members,
+                    &mut self.cluster.transport,
+                    (peer, id.is_accepted()),
+                    &state,
+                );
                 PeerDigests { present: state.registry, absent }
             }
             Err(refusal) => {
@@ -245,14 +264,14 @@ impl Node {
     /// Returns the peer's digest of absent owners' records, if both nodes now know the same former members. Otherwise,
     /// comparing those records would transfer the same ones at every push/pull.
     fn merge_departures(&mut self, theirs: &Departures<'_>, id: StreamId) -> Option<u64> {
-        let Node { cx, swim, serf, registry, .. } = self;
-        serf.merge_departures(cx, swim, theirs);
-        let agree = theirs.digests.departed == departed_digest(swim);
+        let Node { cx, cluster, swim, serf, registry, .. } = self;
+        serf.merge_departures(cx, cluster, swim, theirs);
+        let agree = theirs.digests.departed == departed_digest(&cluster.members);
         if !agree && id.is_accepted() && cx.metrics.push_pulls == 1 && cx.config.push_pull.interval.is_some()
         {
             // The cluster has found this node first, and only replies list former members.
-            swim.exchange(cx);
-            swim.exchange_after_join(cx);
+            start_push_pull(cx, &cluster.members, &mut cluster.transport);
+            exchange_after_join(cx);
             if let Some(registry) = registry {
                 registry.expect_absent_records();
                 // In case both push/pulls fail.

@@ -11,9 +11,10 @@ use super::frames::Frame;
 use super::sync::{SOON, plan_sync_after, send};
 use crate::context::Context;
 use crate::interface::input::StreamId;
+use crate::members::table::Members;
 use crate::registry::state::Registry;
 use crate::registry::sync_session::SyncSession;
-use crate::swim::Swim;
+use crate::transport::Transport;
 
 /// Delay before a session that takes the place of gossip. Jitter adds up to as much again.
 pub(super) const PUSH_DELAY: Duration = Duration::from_millis(100);
@@ -22,23 +23,23 @@ const STALLED_AFTER: Duration = Duration::from_secs(1);
 
 impl Registry {
     /// Schedules a session with each ring successor.
-    pub(crate) fn plan_pushes(&mut self, cx: &mut Context, swim: &mut Swim) {
-        swim.members.successors_with_registry().targets().for_each(|it| self.add_push(swim, it.addr));
+    pub(crate) fn plan_pushes(&mut self, cx: &mut Context, members: &mut Members) {
+        members.successors_with_registry().targets().for_each(|it| self.add_push(members, it.addr));
         plan_sync_after(cx, if self.is_push_due() { PUSH_DELAY } else { SOON });
     }
 
     /// Successors that are already waiting keep their turn.
-    fn add_push(&mut self, swim: &mut Swim, peer: SocketAddr) {
+    fn add_push(&mut self, members: &mut Members, peer: SocketAddr) {
         if !self.sync.pushes.contains(&peer) {
             self.sync.pushes.push(peer);
-            self.drop_former_successors(swim);
+            self.drop_former_successors(members);
         }
     }
 
-    fn drop_former_successors(&mut self, swim: &mut Swim) {
+    fn drop_former_successors(&mut self, members: &mut Members) {
         self.sync
             .pushes
-            .retain(|peer| swim.members.successors_with_registry().targets().any(|it| it.addr == *peer));
+            .retain(|peer| members.successors_with_registry().targets().any(|it| it.addr == *peer));
     }
 
     /// The first sync chooses its own peers.
@@ -46,8 +47,8 @@ impl Registry {
         self.is_synced() && !self.sync.pushes.is_empty()
     }
 
-    pub(super) fn next_push(&mut self, swim: &mut Swim) -> Option<SocketAddr> {
-        self.drop_former_successors(swim);
+    pub(super) fn next_push(&mut self, members: &mut Members) -> Option<SocketAddr> {
+        self.drop_former_successors(members);
         self.is_push_due().then(|| self.sync.pushes.remove(0))
     }
 
@@ -70,22 +71,23 @@ impl Registry {
     pub(super) fn postpone(
         &mut self,
         cx: &mut Context,
-        swim: &mut Swim,
+        members: &mut Members,
+        transport: &mut Transport,
         id: StreamId,
         session: &SyncSession,
     ) {
-        send(cx, swim, id, &Frame::Busy.encode(), false);
-        swim.drop_stream(cx, id);
+        send(cx, transport, id, &Frame::Busy.encode(), false);
+        transport.drop_stream(cx, id);
         // A peer that is busy with this node's earlier session will be able to confirm a leave afterward.
         self.on_transfer_progress(cx, id);
-        self.continue_handover(cx, swim, id, session, false);
-        self.on_fetch_ended(cx, swim, id);
+        self.continue_handover(cx, transport, id, session, false);
+        self.on_fetch_ended(cx, members, transport, id);
         if self.sync.current.take_if(|current| *current == id).is_some() {
             self.sync.has_postponed = true;
             if session.includes_absent {
                 self.expect_absent_records();
             }
-            session.peer.into_iter().for_each(|peer| self.add_push(swim, peer));
+            session.peer.into_iter().for_each(|peer| self.add_push(members, peer));
             plan_sync_after(cx, PUSH_DELAY);
         }
     }

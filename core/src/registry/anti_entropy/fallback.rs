@@ -10,13 +10,16 @@ use crate::context::Context;
 use crate::context::timers::Key;
 use crate::interface::input::StreamId;
 use crate::interface::time::Time;
+use crate::members::table::Members;
 use crate::registry::gossip::messages;
 use crate::registry::service::Text;
 use crate::registry::state::Registry;
 use crate::registry::sync_session::SyncSession;
 use crate::registry::table::{SHARED_KEY, SYMBOLS_CACHED};
 use crate::swim::Swim;
-use crate::swim::joining::streams::Purpose;
+use crate::swim::joining::push_pull::start_push_pull;
+use crate::transport::Transport;
+use crate::transport::streams::Purpose;
 
 /// Maximum number of peers that wait for a session. The latest are kept, because they have the earlier changes too.
 pub(in crate::registry) const PEERS_MAX: usize = 3;
@@ -37,8 +40,8 @@ pub(in crate::registry) fn gap(cx: &Context) -> Duration {
 }
 
 /// Whether a probe has put UDP in doubt since it last worked reliably.
-fn is_udp_blocked(swim: &Swim) -> bool {
-    swim.probing.history.tcp_acks > 0 && swim.others_alive()
+fn is_udp_blocked(members: &Members, transport: &Transport) -> bool {
+    transport.probe_history.tcp_acks > 0 && members.others_alive()
 }
 
 #[derive(Clone, Debug, Default)]
@@ -85,8 +88,8 @@ impl Fallback {
         cx.timers.set_unless_earlier(Key::Fallback, cx.now.max(self.last_dial + gap(cx) * gaps));
     }
 
-    pub(super) fn on_refuted(&mut self, cx: &mut Context, swim: &Swim) {
-        if is_udp_blocked(swim) {
+    pub(super) fn on_refuted(&mut self, cx: &mut Context, members: &Members, transport: &Transport) {
+        if is_udp_blocked(members, transport) {
             self.has_refuted = true;
             self.schedule(cx, 1);
         }
@@ -110,13 +113,21 @@ impl Fallback {
     }
 
     /// Joins and failures change lookups too, and only a push/pull carries them over TCP.
-    fn push_pull_if_due(&mut self, cx: &mut Context, swim: &mut Swim) {
+    fn push_pull_if_due(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        transport: &mut Transport,
+        swim: &Swim,
+    ) {
         let since = cx.now.since(self.last_push_pull);
-        let is_due = swim.is_tcp_only(cx) && since >= swim.tcp_only_push_pull_interval(cx)
-            || since >= gap(cx) && core::mem::take(&mut self.has_refuted) && is_udp_blocked(swim);
+        let is_due = transport.is_tcp_only(cx) && since >= swim.tcp_only_push_pull_interval(cx, members)
+            || since >= gap(cx)
+                && core::mem::take(&mut self.has_refuted)
+                && is_udp_blocked(members, transport);
         if is_due && cx.config.push_pull.interval.is_some() {
             self.last_push_pull = cx.now;
-            swim.exchange(cx);
+            start_push_pull(cx, members, transport);
         }
     }
 }
@@ -129,26 +140,31 @@ impl Registry {
     }
 
     /// A peer has advertised an update, but its responses to the requests for it keep getting lost.
-    pub(crate) fn on_repair_failed(&mut self, cx: &mut Context, swim: &Swim, peer: Text) {
-        if swim.members.with_registry(&peer).is_some() {
+    pub(crate) fn on_repair_failed(&mut self, cx: &mut Context, members: &Members, peer: Text) {
+        if members.with_registry(&peer).is_some() {
             self.fallback.behind_since.get_or_insert(cx.now);
             self.catch_up_with(cx, peer);
         }
     }
 
     /// A probe got no response over UDP. `peer` has answered it over TCP.
-    pub(crate) fn on_udp_failed(&mut self, cx: &mut Context, swim: &Swim, peer: Option<Text>) {
+    pub(crate) fn on_udp_failed(&mut self, cx: &mut Context, members: &Members, peer: Option<Text>) {
         self.fallback.udp_failed_at.get_or_insert(cx.now);
         self.fallback.schedule(cx, 1);
         if let Some(peer) = peer {
-            self.on_repair_failed(cx, swim, peer);
+            self.on_repair_failed(cx, members, peer);
         }
     }
 
     /// Passes on any change to the records, if this node's gossip may not arrive.
-    pub(in crate::registry) fn push_if_udp_is_blocked(&mut self, cx: &mut Context, swim: &Swim) {
+    pub(in crate::registry) fn push_if_udp_is_blocked(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        transport: &Transport,
+    ) {
         let (fallback, digest) = (&mut self.fallback, self.table.records().digest());
-        if !is_udp_blocked(swim) {
+        if !is_udp_blocked(members, transport) {
             (fallback.pushed, fallback.udp_failed_at) = (digest, None);
         } else if core::mem::replace(&mut fallback.pushed, digest) != digest {
             (fallback.random, fallback.retries) = (PUSHES, RETRIES);
@@ -157,40 +173,52 @@ impl Registry {
     }
 
     /// Asks a peer to open a session, because firewalls often block connections in only one direction.
-    pub(in crate::registry) fn request_callback(&self, cx: &mut Context, swim: &mut Swim, peer: &str) {
-        if let Some(peer) = swim.members.with_registry(peer).map(|it| it.identity.clone()) {
-            swim.send_to_member(cx, &peer, &messages::callback_request(&self.own.me));
+    pub(in crate::registry) fn request_callback(
+        &self,
+        cx: &mut Context,
+        members: &Members,
+        transport: &mut Transport,
+        peer: &str,
+    ) {
+        if let Some(peer) = members.with_registry(peer).map(|it| it.identity.clone()) {
+            transport.send_to_member(cx, &peer, &messages::callback_request(&self.own.me));
         }
     }
 
-    pub(crate) fn on_fallback_due(&mut self, cx: &mut Context, swim: &mut Swim) {
-        if swim.leaving || swim.own_name.is_in_doubt() {
+    pub(crate) fn on_fallback_due(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        transport: &mut Transport,
+        swim: &Swim,
+    ) {
+        if members.local.is_leaving() || members.local.is_name_in_doubt() {
             return;
         }
-        self.retry_unanswered_session(cx, swim);
-        let is_blocked = is_udp_blocked(swim);
+        self.retry_unanswered_session(cx, members, transport);
+        let is_blocked = is_udp_blocked(members, transport);
         if is_blocked {
             self.plan_polls(cx);
         }
         let fallback = &mut self.fallback;
-        fallback.push_pull_if_due(cx, swim);
+        fallback.push_pull_if_due(cx, members, transport, swim);
         if fallback.random > 0 || !fallback.peers.is_empty() {
             (fallback.random, fallback.last_dial) = (fallback.random.saturating_sub(1), cx.now);
             fallback.schedule(cx, 1);
-            self.dial_fallback(cx, swim);
+            self.dial_fallback(cx, members, transport);
         } else if is_blocked {
             fallback.schedule(cx, POLL_GAPS);
         }
     }
 
-    fn retry_unanswered_session(&mut self, cx: &mut Context, swim: &mut Swim) {
+    fn retry_unanswered_session(&mut self, cx: &mut Context, members: &Members, transport: &mut Transport) {
         if let Some((id, peer)) = self.fallback.latest.take()
             && self.sync.sessions.get(&id).is_none_or(|session| session.peer.is_none())
             && self.fallback.retries > 0
         {
             self.fallback.retries -= 1;
             self.fallback.random = self.fallback.random.max(1);
-            self.request_callback(cx, swim, &peer);
+            self.request_callback(cx, members, transport, &peer);
         }
     }
 
@@ -211,10 +239,10 @@ impl Registry {
         }
     }
 
-    fn dial_fallback(&mut self, cx: &mut Context, swim: &mut Swim) {
+    fn dial_fallback(&mut self, cx: &mut Context, members: &Members, transport: &mut Transport) {
         let Registry { fallback, sync, table, .. } = self;
-        let named = fallback.peers.pop_front().and_then(|name| swim.members.with_registry(&name));
-        let random = || swim.members.random_marked(&mut cx.rng, 1, |it| *it.name() != *swim.me).pop();
+        let named = fallback.peers.pop_front().and_then(|name| members.with_registry(&name));
+        let random = || members.random_marked(&mut cx.rng, 1, |it| *it.name() != *members.local.name).pop();
         let Some(peer) = named.cloned().or_else(random) else { return };
         fallback.sessions.retain(|id, _| sync.sessions.contains_key(id));
         if fallback.sessions.len() >= SESSIONS_MAX {
@@ -225,12 +253,14 @@ impl Registry {
             let is_silent = |(at, _): &(Time, StreamId)| cx.now.since(*at) >= gap(cx) * SESSIONS_MAX as u32;
             let Some((_, id)) = quietest.filter(is_silent) else { return };
             sync.sessions.remove(&id);
-            swim.drop_stream(cx, id);
+            transport.drop_stream(cx, id);
         }
-        let Ok(id) = swim.dial(cx, peer.addr(), Purpose::Registry) else { return };
+        let Ok(id) = transport.dial(cx, peer.addr(), Purpose::Registry) else { return };
         // On a node that keeps stalling, every round trip costs a pause.
-        let has_stalled =
-            swim.stall.last_stalled(cx.now).is_some_and(|at| cx.now.since(at) < cx.config.stream.timeout);
+        let has_stalled = transport
+            .stall
+            .last_stalled(cx.now)
+            .is_some_and(|at| cx.now.since(at) < cx.config.stream.timeout);
         let symbols = if has_stalled { SYMBOLS_CACHED } else { SYMBOLS };
         sync.sessions.insert(id, SyncSession::compare_eagerly(table, SHARED_KEY, symbols));
         fallback.sessions.insert(id, cx.now);

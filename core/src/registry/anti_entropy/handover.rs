@@ -14,14 +14,15 @@ use crate::context::Context;
 use crate::context::timers::Key;
 use crate::interface::input::StreamId;
 use crate::interface::time::Time;
+use crate::members::member::{Member, Status};
+use crate::members::table::Members;
 use crate::registry::record::Stamp;
 use crate::registry::state::Registry;
 use crate::registry::sync_session::SyncSession;
 use crate::registry::table::SHARED_KEY;
 use crate::serf::LeaveOutcome;
-use crate::swim::Swim;
-use crate::swim::joining::streams::Purpose;
-use crate::swim::table::member::{Member, Status};
+use crate::transport::Transport;
+use crate::transport::streams::Purpose;
 
 /// Number of peers that get the records at once, so that a dead one causes no delay. One confirmation is enough.
 /// A peer that has not responded by the next tick does not count, although its session stays open.
@@ -56,7 +57,7 @@ impl Registry {
         self.own.has_writes()
     }
 
-    pub(crate) fn start_handover(&mut self, cx: &mut Context, swim: &mut Swim) {
+    pub(crate) fn start_handover(&mut self, cx: &mut Context, members: &Members, transport: &mut Transport) {
         let timeout = cx.config.leave.broadcast_timeout;
         self.sync.handover = Some(Box::new(Handover {
             target: self.own.last_stamp(),
@@ -67,7 +68,7 @@ impl Registry {
             outcome: bug!(cx, SkipsHandover).then_some(LeaveOutcome::Done),
             is_final: self.sync.handover.is_some(),
         }));
-        self.on_handover_tick(cx, swim);
+        self.on_handover_tick(cx, members, transport);
     }
 
     /// `None` while the leave has to wait. A node without writes never waits, but still passes on those of others.
@@ -76,21 +77,31 @@ impl Registry {
     }
 
     /// As [`handover_outcome`](Self::handover_outcome), including the writes made since the leave began.
-    pub(crate) fn finish_handover(&mut self, cx: &mut Context, swim: &mut Swim) -> Option<LeaveOutcome> {
+    pub(crate) fn finish_handover(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        transport: &mut Transport,
+    ) -> Option<LeaveOutcome> {
         let handover = self.sync.handover.as_ref()?;
         let has_failed = self.handover_outcome() == Some(LeaveOutcome::Unconfirmed);
         if !handover.is_final && !has_failed && handover.target != self.own.last_stamp() {
-            self.start_handover(cx, swim);
+            self.start_handover(cx, members, transport);
         }
         self.handover_outcome()
     }
 
     /// Opens sessions with more peers, or gives up. Runs in time proportional to the number of members.
-    pub(crate) fn on_handover_tick(&mut self, cx: &mut Context, swim: &mut Swim) {
+    pub(crate) fn on_handover_tick(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        transport: &mut Transport,
+    ) {
         let Some(handover) = self.sync.handover.as_mut().filter(|it| it.outcome.is_none()) else { return };
         let stays = |it: &&Member| it.status == Status::Alive && it.identity.keeps_registry();
-        let staying = swim.members.view().iter().filter(stays);
-        if staying.clone().next().is_none() && !may_be_cut_off(cx, swim) {
+        let staying = members.view().iter().filter(stays);
+        if staying.clone().next().is_none() && !may_be_cut_off(cx, members) {
             handover.outcome = Some(LeaveOutcome::Done);
             return;
         }
@@ -107,14 +118,14 @@ impl Registry {
         let responding = handover.attempts.keys().filter(has_responded).count();
         for _ in 0..PEERS.saturating_sub(responding).min(peers.len()) {
             let peer = peers.swap_remove(cx.rng.index(peers.len()));
-            self.dial_handover(cx, swim, Attempt { peer, is_repeat: false });
+            self.dial_handover(cx, transport, Attempt { peer, is_repeat: false });
         }
     }
 
-    fn dial_handover(&mut self, cx: &mut Context, swim: &mut Swim, attempt: Attempt) {
+    fn dial_handover(&mut self, cx: &mut Context, transport: &mut Transport, attempt: Attempt) {
         let Some(handover) = &mut self.sync.handover else { return };
         // If the table of streams is full, the next tick tries again.
-        let Ok(id) = swim.dial(cx, attempt.peer, Purpose::Registry) else { return };
+        let Ok(id) = transport.dial(cx, attempt.peer, Purpose::Registry) else { return };
         let mut session = SyncSession::compare(&mut self.table, SHARED_KEY);
         session.receipt = Some(Receipt::new(self.own.me.clone(), handover.target));
         self.sync.sessions.insert(id, session);
@@ -132,7 +143,7 @@ impl Registry {
     pub(super) fn continue_handover(
         &mut self,
         cx: &mut Context,
-        swim: &mut Swim,
+        transport: &mut Transport,
         id: StreamId,
         session: &SyncSession,
         is_complete: bool,
@@ -149,18 +160,17 @@ impl Registry {
         } else if !session.has_connected() {
             handover.unreachable.insert(attempt.peer);
         } else if is_complete && !attempt.is_repeat && handover.outcome.is_none() {
-            self.dial_handover(cx, swim, Attempt { is_repeat: true, ..attempt });
+            self.dial_handover(cx, transport, Attempt { is_repeat: true, ..attempt });
         }
     }
 }
 
 /// Whether the failed members may be the rest of the cluster, running behind a partition. If more members have left since
 /// the last failure than have failed, this node was on the larger side, and the cluster is being shut down.
-fn may_be_cut_off(cx: &Context, swim: &Swim) -> bool {
+fn may_be_cut_off(cx: &Context, members: &Members) -> bool {
     let peers =
-        swim.members.view().iter().filter(|it| it.identity.keeps_registry() && *it.name() != *swim.me);
-    let age =
-        |member: &Member| swim.members.departed(member.name()).map(|it| it.age(cx.now)).unwrap_or_default();
+        members.view().iter().filter(|it| it.identity.keeps_registry() && *it.name() != *members.local.name);
+    let age = |member: &Member| members.departed(member.name()).map(|it| it.age(cx.now)).unwrap_or_default();
     let failed = peers.clone().filter(|it| it.status == Status::Failed);
     let Some(last_failure) = failed.clone().map(age).min() else { return false };
     let left =

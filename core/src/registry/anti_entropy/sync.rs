@@ -14,19 +14,22 @@ use bytes::BytesMut;
 use super::bulk::PUSH_DELAY;
 use super::fallback::PEERS_MAX;
 use super::frames::Frame;
+use crate::cluster::Cluster;
 use crate::collections::trie::Record as _;
 use crate::context::Context;
 use crate::context::timers::{Key, Tick};
 use crate::interface::event::Event;
 use crate::interface::input::StreamId;
 use crate::interface::output::StreamAction;
+use crate::members::table::Members;
 use crate::registry::service::Text;
 use crate::registry::state::{AbsentRecords, Registry, Sync};
 use crate::registry::sync_session::SyncSession;
 use crate::registry::table::{FULL_KEY, SHARED_KEY};
 use crate::swim::Swim;
-use crate::swim::joining::streams::Purpose;
-use crate::swim::packets::new_nonce;
+use crate::transport::Transport;
+use crate::transport::packets::new_nonce;
+use crate::transport::streams::Purpose;
 use crate::wire::frame;
 
 /// Maximum concurrent sessions that peers have opened; more are refused.
@@ -96,8 +99,8 @@ impl Registry {
         }
     }
 
-    pub(crate) fn on_first_member_due(&mut self, swim: &Swim) {
-        self.sync.is_first_member = !swim.others_alive();
+    pub(crate) fn on_first_member_due(&mut self, members: &Members) {
+        self.sync.is_first_member = !members.others_alive();
     }
 
     /// Records of absent owners are missing here. Only a session that this node opens from now on brings them.
@@ -116,7 +119,8 @@ impl Registry {
     pub(crate) fn on_peer_digest(
         &mut self,
         cx: &mut Context,
-        swim: &mut Swim,
+        members: &mut Members,
+        transport: &mut Transport,
         peer: SocketAddr,
         theirs: PeerDigests<'_>,
     ) {
@@ -139,26 +143,31 @@ impl Registry {
             // An equal digest proves nothing if the node has joined itself, or has only met other newcomers.
             self.sync.compared |= self.table.records().len() > self.own.len() && !self.sync.is_catching_up();
         } else if digest.len() == DIGEST {
-            self.sync_with(cx, swim, peer);
+            self.sync_with(cx, members, transport, peer);
         } else if !self.sync.compared {
             // If other members have a registry, sync with one of them.
-            self.sync.compared = swim.others_with_registry() == 0;
-            self.on_sync_tick(cx, swim);
+            self.sync.compared = members.others_with_registry() == 0;
+            self.on_sync_tick(cx, members, transport);
         }
     }
 
     /// This node was accused, so it may have been cut off: it may have missed gossip, and the others its updates.
-    pub(crate) fn on_refuted(&mut self, cx: &mut Context, swim: &Swim) {
+    pub(crate) fn on_refuted(&mut self, cx: &mut Context, members: &Members, transport: &Transport) {
         self.own.regossip_node(&self.table);
-        self.fallback.on_refuted(cx, swim);
+        self.fallback.on_refuted(cx, members, transport);
         // One session is not enough, because its peer may have been cut off too.
         self.plan_follow_ups(cx);
     }
 
     /// Catches up on what this node neither sent nor received while its name was in doubt.
-    pub(crate) fn on_own_name_confirmed(&mut self, cx: &mut Context, swim: &mut Swim) {
-        self.on_refuted(cx, swim);
-        self.on_sync_tick(cx, swim);
+    pub(crate) fn on_own_name_confirmed(
+        &mut self,
+        cx: &mut Context,
+        members: &mut Members,
+        transport: &mut Transport,
+    ) {
+        self.on_refuted(cx, members, transport);
+        self.on_sync_tick(cx, members, transport);
     }
 
     /// Fetches what a full table has dropped, if there is room again.
@@ -188,42 +197,53 @@ impl Registry {
     /// A member has returned whose records were hidden. After a partition, the two sides may hold different records of
     /// departed members, which ordinary sessions omit. So a few members compare everything with it, needlessly if it
     /// only restarted.
-    pub(crate) fn on_owner_returned(&mut self, cx: &mut Context, swim: &Swim, name: &Text) {
+    pub(crate) fn on_owner_returned(&mut self, cx: &mut Context, members: &Members, name: &Text) {
         // A full table may have evicted all of its records.
-        if self.table.head(name).is_none() && swim.members.with_registry(name).is_some() {
+        if self.table.head(name).is_none() && members.with_registry(name).is_some() {
             self.catch_up_with(cx, name.clone());
         }
-        if cx.rng.index(swim.members.trie().marked().max(1)) < FULL_SESSIONS {
+        if cx.rng.index(members.trie().marked().max(1)) < FULL_SESSIONS {
             self.sync.returned = Some(name.clone());
             plan_sync(cx);
         }
     }
 
     /// It is time to compare with some member.
-    pub(crate) fn on_sync_tick(&mut self, cx: &mut Context, swim: &mut Swim) {
+    pub(crate) fn on_sync_tick(
+        &mut self,
+        cx: &mut Context,
+        members: &mut Members,
+        transport: &mut Transport,
+    ) {
         if self.sync.current.is_some() {
             return plan_sync(cx);
         }
-        let returned = self.sync.returned.take().and_then(|name| swim.members.get(&name));
+        let returned = self.sync.returned.take().and_then(|name| members.get(&name));
         if let Some(addr) = returned.filter(|member| member.marked()).map(|member| member.addr()) {
-            return self.dial_session(cx, swim, addr, FULL_KEY);
+            return self.dial_session(cx, members, transport, addr, FULL_KEY);
         }
-        if let Some(successor) = self.next_push(swim) {
-            return self.sync_with(cx, swim, successor);
+        if let Some(successor) = self.next_push(members) {
+            return self.sync_with(cx, members, transport, successor);
         }
-        let me = swim.me.clone();
+        let me = members.local.name.clone();
         let tried = &self.sync.incomplete_peers;
         let mut peer =
-            swim.members.random_marked(&mut cx.rng, 1, |it| *it.name() != *me && !tried.contains(&it.addr()));
+            members.random_marked(&mut cx.rng, 1, |it| *it.name() != *me && !tried.contains(&it.addr()));
         if peer.is_empty() && !tried.is_empty() {
-            peer = swim.members.random_marked(&mut cx.rng, 1, |it| *it.name() != *me);
+            peer = members.random_marked(&mut cx.rng, 1, |it| *it.name() != *me);
         }
         if let Some(peer) = peer.first() {
-            self.sync_with(cx, swim, peer.addr());
+            self.sync_with(cx, members, transport, peer.addr());
         }
     }
 
-    fn sync_with(&mut self, cx: &mut Context, swim: &mut Swim, peer: SocketAddr) {
+    fn sync_with(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        transport: &mut Transport,
+        peer: SocketAddr,
+    ) {
         let Sync { failures, compared, absent, .. } = self.sync;
         let tries = if compared { 1 } else { FIRST_SYNC_TRIES };
         let key = if absent != AbsentRecords::Complete && failures < tries && !bug!(cx, SkipsAbsentRecords) {
@@ -234,18 +254,25 @@ impl Registry {
         } else {
             SHARED_KEY
         };
-        self.dial_session(cx, swim, peer, key);
+        self.dial_session(cx, members, transport, peer, key);
     }
 
-    fn dial_session(&mut self, cx: &mut Context, swim: &mut Swim, peer: SocketAddr, key: u32) {
-        if swim.leaving || swim.own_name.is_in_doubt() {
+    fn dial_session(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        transport: &mut Transport,
+        peer: SocketAddr,
+        key: u32,
+    ) {
+        if members.local.is_leaving() || members.local.is_name_in_doubt() {
             return;
         }
         if self.sync.current.is_some() {
             return plan_sync(cx);
         }
         // While the table of streams is full, the session has to wait.
-        let Ok(id) = swim.dial(cx, peer, Purpose::Registry) else { return plan_sync(cx) };
+        let Ok(id) = transport.dial(cx, peer, Purpose::Registry) else { return plan_sync(cx) };
         self.held_back.forget_missed();
         self.sync.sessions.insert(id, SyncSession::compare(&mut self.table, key));
         self.sync.current = Some(id);
@@ -256,46 +283,60 @@ impl Registry {
     }
 
     /// A stream that this node dialled is connected: it sends the first message.
-    pub(crate) fn on_connected(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId) {
+    pub(crate) fn on_connected(&mut self, cx: &mut Context, transport: &Transport, id: StreamId) {
         let opening = match self.remote.sent.get_mut(&id) {
             Some(write) => write.request.take(),
             None => self.sync.sessions.get_mut(&id).and_then(SyncSession::take_opening),
         };
         if let Some(opening) = opening {
-            send(cx, swim, id, &opening, true);
+            send(cx, transport, id, &opening, true);
         }
     }
 
     /// A peer has opened a stream, and this is its first message.
-    pub(crate) fn on_hello(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId, message: &[u8]) {
+    pub(crate) fn on_hello(
+        &mut self,
+        cx: &mut Context,
+        cluster: &mut Cluster,
+        swim: &Swim,
+        id: StreamId,
+        message: &[u8],
+    ) {
         if let Ok(Frame::Write(updates)) = Frame::decode(message) {
-            return self.on_remote_write(cx, swim, id, updates);
+            return self.on_remote_write(cx, &cluster.members, &mut cluster.transport, id, updates);
         }
         let accepted = self.sync.sessions.keys().filter(|id| id.is_accepted()).count();
         let is_comparison = matches!(Frame::decode(message), Ok(Frame::Hello { .. }));
         // A leaving node must not confirm the handover of another one.
         let is_leaving = is_comparison && self.sync.handover.is_some();
-        if accepted >= ACCEPTED_MAX || swim.own_name.is_in_doubt() || is_leaving {
+        if accepted >= ACCEPTED_MAX || cluster.members.local.is_name_in_doubt() || is_leaving {
             // The peer tries another member.
-            return swim.drop_stream(cx, id);
+            return cluster.transport.drop_stream(cx, id);
         }
-        swim.streams.set_purpose(id, Purpose::Registry);
+        cluster.transport.streams.set_purpose(id, Purpose::Registry);
         self.sync.sessions.insert(id, SyncSession::accept());
         if self.sync.is_catching_up() && is_comparison {
-            send(cx, swim, id, &Frame::Incomplete.encode(), false);
+            send(cx, &cluster.transport, id, &Frame::Incomplete.encode(), false);
         }
         if is_comparison && self.table.refused().next().is_some() {
-            send(cx, swim, id, &Frame::Full.encode(), false);
+            send(cx, &cluster.transport, id, &Frame::Full.encode(), false);
         }
-        self.on_frame(cx, swim, id, message);
+        self.on_frame(cx, cluster, swim, id, message);
     }
 
     /// A further message has arrived on a stream of the registry.
-    pub(crate) fn on_frame(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId, message: &[u8]) {
+    pub(crate) fn on_frame(
+        &mut self,
+        cx: &mut Context,
+        cluster: &mut Cluster,
+        swim: &Swim,
+        id: StreamId,
+        message: &[u8],
+    ) {
         if self.remote.sent.contains_key(&id) {
-            return self.on_written(cx, swim, id, message);
+            return self.on_written(cx, &mut cluster.transport, id, message);
         }
-        let Some(peer) = swim.streams.get_mut(id).map(|stream| stream.peer) else { return };
+        let Some(peer) = cluster.transport.streams.get_mut(id).map(|stream| stream.peer) else { return };
         // There is none on the stream of a write that waits for this node's disk: nothing more is expected there.
         let Some(mut session) = self.sync.sessions.remove(&id) else { return };
         let until = *session
@@ -304,17 +345,17 @@ impl Registry {
         cx.timers.set(Key::Stream(id), (cx.now + cx.config.stream.timeout).min(until));
         (session.peer, session.last_frame) = (Some(peer), cx.now);
         if self.must_postpone(cx, &session, message) {
-            return self.postpone(cx, swim, id, &session);
+            return self.postpone(cx, &mut cluster.members, &mut cluster.transport, id, &session);
         }
         let mut out = Vec::new();
         let updates = match session.on_frame(message, &mut self.table, &mut self.texts, &mut out) {
             Ok(updates) => updates,
             Err(refusal) => {
                 self.sync.sessions.insert(id, session);
-                return swim.refuse_stream(cx, id, refusal);
+                return cluster.transport.refuse_stream(cx, id, refusal);
             }
         };
-        self.on_session_updates(cx, swim, peer, &updates, &mut session);
+        self.on_session_updates(cx, cluster, swim, peer, &updates, &mut session);
         let close = session.advance(&self.table, &|record| self.time_left(cx, record), &mut out);
         if matches!(
             Frame::decode(message),
@@ -323,37 +364,50 @@ impl Registry {
             self.on_transfer_progress(cx, id);
         }
         self.sync.sessions.insert(id, session);
-        out.iter().for_each(|message| send(cx, swim, id, message, false));
+        out.iter().for_each(|message| send(cx, &cluster.transport, id, message, false));
         if close {
-            swim.drop_stream(cx, id);
-            self.on_session_ended(cx, swim, id, true);
+            cluster.transport.drop_stream(cx, id);
+            self.on_session_ended(cx, &mut cluster.members, &mut cluster.transport, id, true);
         }
     }
 
     /// The peer has closed a stream of the registry.
-    pub(crate) fn on_closed(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId) {
+    pub(crate) fn on_closed(
+        &mut self,
+        cx: &mut Context,
+        members: &mut Members,
+        transport: &mut Transport,
+        id: StreamId,
+    ) {
         let complete = self.sync.sessions.get(&id).is_some_and(SyncSession::is_over);
         if complete || id.is_accepted() {
-            swim.drop_stream(cx, id);
+            transport.drop_stream(cx, id);
             self.remote_write_ended(cx, id, "the stream was closed");
-            self.on_session_ended(cx, swim, id, complete);
+            self.on_session_ended(cx, members, transport, id, complete);
         } else {
             // This is reported back to `on_stream_failed`.
-            swim.stream_failed(cx, id, "the peer closed the connection without responding");
+            transport.fail_stream(cx, id, "the peer closed the connection without responding");
         }
     }
 
-    fn on_session_ended(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId, complete: bool) {
+    fn on_session_ended(
+        &mut self,
+        cx: &mut Context,
+        members: &mut Members,
+        transport: &mut Transport,
+        id: StreamId,
+        complete: bool,
+    ) {
         let session = self.sync.sessions.remove(&id);
         if let Some(session) = &session {
-            self.continue_handover(cx, swim, id, session, complete);
+            self.continue_handover(cx, transport, id, session, complete);
             if complete {
                 self.fallback.on_completed(id, session);
             } else if self.sync.current == Some(id) {
                 self.fallback.behind_since.get_or_insert(cx.now);
             }
             if session.exceeds_gossip {
-                self.plan_pushes(cx, swim);
+                self.plan_pushes(cx, members);
             }
             if complete && (session.has_accepted_comparison || self.sync.current == Some(id)) {
                 self.own.on_compared(cx, &mut self.table);
@@ -373,7 +427,7 @@ impl Registry {
                 plan_sync(cx);
             } else if session
                 .and_then(|it| it.peer.filter(|_| it.is_peer_incomplete))
-                .is_some_and(|it| self.needs_another_peer(swim, it))
+                .is_some_and(|it| self.needs_another_peer(members, it))
             {
                 plan_sync_after(cx, INCOMPLETE_BACKOFF * self.sync.incomplete_peers.len() as u32);
             } else {
@@ -382,22 +436,23 @@ impl Registry {
                 self.plan_next_follow_up(cx);
             }
         }
-        self.on_fetch_ended(cx, swim, id);
+        self.on_fetch_ended(cx, members, transport, id);
     }
 
     /// Records a session with a peer that may lack records. Each member has its own, so asking them all is enough too.
-    fn needs_another_peer(&mut self, swim: &Swim, peer: SocketAddr) -> bool {
+    fn needs_another_peer(&mut self, members: &Members, peer: SocketAddr) -> bool {
         let tried = &mut self.sync.incomplete_peers;
         tried.push(peer);
         let distinct = tried.iter().collect::<BTreeSet<_>>().len();
-        !self.sync.compared && tried.len() < INCOMPLETE_PEERS_MAX && distinct < swim.others_with_registry()
+        !self.sync.compared && tried.len() < INCOMPLETE_PEERS_MAX && distinct < members.others_with_registry()
     }
 
     /// A stream of the registry has failed.
     pub(crate) fn on_stream_failed(
         &mut self,
         cx: &mut Context,
-        swim: &mut Swim,
+        members: &mut Members,
+        transport: &mut Transport,
         id: StreamId,
         peer: SocketAddr,
         reason: &str,
@@ -406,7 +461,7 @@ impl Registry {
             cx.event(Event::SyncFailed { peer, reason: format!("registry: {reason}") });
         }
         self.remote_write_ended(cx, id, reason);
-        self.on_session_ended(cx, swim, id, false);
+        self.on_session_ended(cx, members, transport, id, false);
     }
 }
 
@@ -426,9 +481,9 @@ pub(super) fn plan_sync_after(cx: &mut Context, time: Duration) {
 }
 
 /// Sends a message on a stream of the registry. The first one of a dialled stream carries the cluster's label.
-pub(crate) fn send(cx: &mut Context, swim: &Swim, id: StreamId, message: &[u8], first: bool) {
+pub(crate) fn send(cx: &mut Context, transport: &Transport, id: StreamId, message: &[u8], first: bool) {
     let mut out = BytesMut::new();
-    let (config, keyring) = (cx.config.clone(), swim.packets.keyring());
+    let (config, keyring) = (cx.config.clone(), transport.packets.keyring());
     frame::close_registry(message, first, &config, keyring, || new_nonce(&mut cx.rng), &mut out);
     cx.stream(id, StreamAction::Send(out.freeze()));
 }

@@ -12,10 +12,10 @@ use crate::collections::btree::{Map, Set};
 use crate::collections::trie::Trie;
 use crate::interface::lamport::LamportTime;
 use crate::interface::view::View;
+use crate::members::member::{Member, Status};
 use crate::registry::orphans::NOBODY;
 use crate::registry::record::{Body, Key, Kind, Record};
 use crate::registry::service::Text;
-use crate::swim::table::member::{Member, Status};
 
 /// The changes made by one call to [`Catalog::update`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

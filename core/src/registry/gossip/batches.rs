@@ -10,13 +10,16 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::messages::{self, BATCH, HEADER_LEN, SUBMISSION, UPDATES};
+use crate::cluster::Cluster;
 use crate::context::Context;
 use crate::context::timers::Key as Timer;
+use crate::gossip::rings::tree::batch_max;
+use crate::gossip::rings::{Tree, id_of_message};
 use crate::interface::time::Time;
+use crate::members::table::Members;
 use crate::registry::record::{Key, Kind, Update};
 use crate::registry::state::Registry;
-use crate::swim::Swim;
-use crate::swim::spreading::rings::{Tree, id_of_message};
+use crate::transport::Transport;
 
 /// Batching starts after this many changes, each within [`PAUSE`] of the last. Those of one round count as one.
 const STREAK_MIN: u8 = 8;
@@ -82,36 +85,39 @@ impl Batches {
     }
 
     /// The tree of the current member list.
-    fn tree(&mut self, now: Time, swim: &Swim) -> Option<&mut Tree> {
-        let digest = swim.members.trie().digest();
+    fn tree(&mut self, now: Time, members: &Members) -> Option<&mut Tree> {
+        let digest = members.trie().digest();
         match self.built {
             Some((known, _)) if known == digest => {}
             Some((_, at)) if now.since(at) < STABLE_FOR => return None,
-            _ => (self.tree, self.built) = (Tree::of(swim.members.view()), Some((digest, now))),
+            _ => (self.tree, self.built) = (Tree::of(members.view()), Some((digest, now))),
         }
         self.tree.as_mut()
     }
 
     /// The same, if this node has seen no sign of a fault.
-    fn trusted_tree(&mut self, now: Time, swim: &Swim) -> Option<&Tree> {
-        if swim.probing.history.timely_acks < ACKS_MIN || swim.leaving || swim.own_name.is_in_doubt() {
+    fn trusted_tree(&mut self, now: Time, members: &Members, transport: &Transport) -> Option<&Tree> {
+        if transport.probe_history.timely_acks < ACKS_MIN
+            || members.local.is_leaving()
+            || members.local.is_name_in_doubt()
+        {
             return None;
         }
-        self.tree(now, swim)?;
+        self.tree(now, members)?;
         self.tree.as_ref().filter(|_| self.built.is_some_and(|(_, at)| now.since(at) >= STABLE_FOR))
     }
 
     /// Builds the tree ahead of its first use, so that it counts as stable by then.
-    pub(super) fn prepare(&mut self, now: Time, swim: &Swim) {
+    pub(super) fn prepare(&mut self, now: Time, members: &Members, transport: &Transport) {
         if self.streak >= STREAK_MIN / 2 {
-            self.trusted_tree(now, swim);
+            self.trusted_tree(now, members, transport);
         }
     }
 
     /// Keeps a submission in one packet, so that an instance arrives together with its checks.
-    fn collect(&mut self, cx: &mut Context, swim: &Swim, mut changes: Changes) {
+    fn collect(&mut self, cx: &mut Context, members: &Members, transport: &Transport, mut changes: Changes) {
         let round = cx.config.gossip.eager_gap;
-        let room = swim.batch_max(cx).saturating_sub(HEADER_LEN);
+        let room = batch_max(cx, members, transport).saturating_sub(HEADER_LEN);
         if self.collected.is_empty() {
             cx.timers.set(Timer::Batch, (cx.now + round).max(self.last_sent + round * GAP_ROUNDS));
         }
@@ -125,14 +131,23 @@ impl Batches {
     }
 
     /// Passes a batch to this node's children, once. Returns `false` if that is not possible.
-    pub(super) fn forward(&mut self, cx: &mut Context, swim: &mut Swim, updates: &[u8]) -> bool {
-        let fits = HEADER_LEN + updates.len() <= swim.message_max(cx) && !swim.own_name.is_in_doubt();
-        let Some(tree) = self.tree(cx.now, swim).filter(|_| fits) else { return false };
+    pub(super) fn forward(&mut self, cx: &mut Context, cluster: &mut Cluster, updates: &[u8]) -> bool {
+        let fits = HEADER_LEN + updates.len() <= cluster.transport.message_max(cx)
+            && !cluster.members.local.is_name_in_doubt();
+        let Some(tree) = self.tree(cx.now, &cluster.members).filter(|_| fits) else { return false };
         // A member of an earlier release may join and request it.
         let stored = messages::wrap(UPDATES, updates);
         let id = id_of_message(&stored);
-        if !swim.rings.has_content(id) {
-            swim.send_down(cx, tree, id, &messages::wrap(BATCH, updates), stored.into());
+        if !cluster.gossip.rings.has_content(id) {
+            cluster.gossip.store_batch(cx, id, stored.into());
+            cluster.gossip.send_down(
+                cx,
+                &cluster.members,
+                &mut cluster.transport,
+                tree,
+                id,
+                &messages::wrap(BATCH, updates),
+            );
         }
         self.last_seen = Some(cx.now);
         self.confirm(cx, updates);
@@ -147,12 +162,18 @@ impl Batches {
 
     /// Returns whether an update from a session can wait. During a deploy, sessions mostly find what the next batch would
     /// have brought, and gossiping that would cost every member three more copies.
-    pub(super) fn expect_synced(&mut self, cx: &mut Context, swim: &Swim, update: &Update) -> bool {
+    pub(super) fn expect_synced(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        transport: &Transport,
+        update: &Update,
+    ) -> bool {
         let is_likely = self.last_seen.is_some_and(|at| cx.now.since(at) < PAUSE)
             && self.expected.len() < EXPECTED_MAX
             && is_batchable(update.key())
-            && update.encoded_len() < swim.batch_max(cx)
-            && self.trusted_tree(cx.now, swim).is_some();
+            && update.encoded_len() < batch_max(cx, members, transport)
+            && self.trusted_tree(cx.now, members, transport).is_some();
         if is_likely {
             let mut changes = Changes::default();
             changes.push(update);
@@ -181,7 +202,7 @@ impl Batches {
 
 impl Registry {
     /// Hands this node's own changes to the root. Returns `false` if they must go on the rings.
-    pub(super) fn submit(&mut self, cx: &mut Context, swim: &mut Swim, updates: &[Update]) -> bool {
+    pub(super) fn submit(&mut self, cx: &mut Context, cluster: &mut Cluster, updates: &[Update]) -> bool {
         if !updates.iter().all(|it| is_batchable(it.key())) {
             return false;
         }
@@ -190,18 +211,20 @@ impl Registry {
         if batches.streak < STREAK_MIN || batches.expected.len() == EXPECTED_MAX {
             return false;
         }
-        let Some(root) = batches.trusted_tree(cx.now, swim).map(|tree| tree.root.clone()) else {
+        let Some(root) =
+            batches.trusted_tree(cx.now, &cluster.members, &cluster.transport).map(|tree| tree.root.clone())
+        else {
             return false;
         };
         let mut changes = Changes::default();
         for update in updates {
             changes.push(update);
-            if HEADER_LEN + changes.bytes.len() > swim.batch_max(cx) {
+            if HEADER_LEN + changes.bytes.len() > batch_max(cx, &cluster.members, &cluster.transport) {
                 return false;
             }
         }
-        let Some(root) = root else { return self.on_submission(cx, swim, changes.bytes, changes.keys) };
-        swim.send_to_member(cx, &root, &messages::wrap(SUBMISSION, &changes.bytes));
+        let Some(root) = root else { return self.on_submission(cx, cluster, changes.bytes, changes.keys) };
+        cluster.transport.send_to_member(cx, &root, &messages::wrap(SUBMISSION, &changes.bytes));
         batches.expect(cx, changes, true);
         true
     }
@@ -210,43 +233,46 @@ impl Registry {
     pub(super) fn on_submission(
         &mut self,
         cx: &mut Context,
-        swim: &mut Swim,
+        cluster: &mut Cluster,
         bytes: Vec<u8>,
         keys: Vec<Key>,
     ) -> bool {
-        let is_root = self.batches.trusted_tree(cx.now, swim).is_some_and(|tree| tree.root.is_none());
-        if !is_root || HEADER_LEN + bytes.len() > swim.message_max(cx) {
+        let is_root = self
+            .batches
+            .trusted_tree(cx.now, &cluster.members, &cluster.transport)
+            .is_some_and(|tree| tree.root.is_none());
+        if !is_root || HEADER_LEN + bytes.len() > cluster.transport.message_max(cx) {
             return false;
         }
-        self.batches.collect(cx, swim, Changes { bytes, keys });
+        self.batches.collect(cx, &cluster.members, &cluster.transport, Changes { bytes, keys });
         if self.batches.collected.len() == COLLECTED_MAX {
-            self.send_batches(cx, swim);
+            self.send_batches(cx, cluster);
         }
         true
     }
 
-    pub(crate) fn send_batches(&mut self, cx: &mut Context, swim: &mut Swim) {
+    pub(crate) fn send_batches(&mut self, cx: &mut Context, cluster: &mut Cluster) {
         for batch in core::mem::take(&mut self.batches.collected) {
             self.batches.last_sent = cx.now;
-            if !self.batches.forward(cx, swim, &batch.bytes) {
-                self.broadcast_latest(cx, swim, batch.keys);
+            if !self.batches.forward(cx, cluster, &batch.bytes) {
+                self.broadcast_latest(cx, cluster, batch.keys);
             }
         }
     }
 
-    pub(crate) fn on_batch_overdue(&mut self, cx: &mut Context, swim: &mut Swim) {
+    pub(crate) fn on_batch_overdue(&mut self, cx: &mut Context, cluster: &mut Cluster) {
         if self.batches.expected.front().is_some_and(|it| it.is_submission) {
-            swim.probing.history.timely_acks = 0;
+            cluster.transport.probe_history.timely_acks = 0;
         }
-        self.flush_batches(cx, swim);
+        self.flush_batches(cx, cluster);
     }
 
     /// Sends what is waiting for the tree right away.
-    pub(crate) fn flush_batches(&mut self, cx: &mut Context, swim: &mut Swim) {
-        self.send_batches(cx, swim);
+    pub(crate) fn flush_batches(&mut self, cx: &mut Context, cluster: &mut Cluster) {
+        self.send_batches(cx, cluster);
         while let Some(Expected { changes, .. }) = self.batches.expected.pop_front() {
             self.batches.set_timeout(cx);
-            self.broadcast_latest(cx, swim, changes.keys);
+            self.broadcast_latest(cx, cluster, changes.keys);
         }
     }
 }

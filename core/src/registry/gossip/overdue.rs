@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 
 use super::fetches::TO_FETCH_MAX;
 use super::messages::Notice;
+use crate::cluster::Cluster;
 use crate::context::Context;
 use crate::context::timers::Key as Timer;
 use crate::interface::time::Time;
@@ -15,7 +16,6 @@ use crate::registry::record::{Key, Kind, Record, Stamp, Update};
 use crate::registry::service::Text;
 use crate::registry::state::Registry;
 use crate::registry::table::MergeResult;
-use crate::swim::Swim;
 
 /// The wait before each attempt, in [gaps](gap). After the last one, the record is left to the periodic comparisons.
 const WAITS: [u32; 4] = [2, 3, 6, 12];
@@ -72,12 +72,12 @@ impl Awaited {
 }
 
 impl Registry {
-    pub(crate) fn on_records_overdue(&mut self, cx: &mut Context, swim: &mut Swim) {
+    pub(crate) fn on_records_overdue(&mut self, cx: &mut Context, cluster: &mut Cluster) {
         let Registry { awaited: Awaited(awaited), table, .. } = self;
         awaited.retain(|key, it| {
             // The record may have been lost with its owner's process.
             let run = table.claim(&key.owner, &key.owner).map_or(0, |head| head.stamp().generation);
-            let is_running = swim.members.with_registry(&key.owner).is_some();
+            let is_running = cluster.members.with_registry(&key.owner).is_some();
             is_running && run <= it.stamp.generation && table.lacks(key, it.stamp)
         });
         let (mut holders, mut outdated) = (BTreeSet::new(), Vec::new());
@@ -101,18 +101,24 @@ impl Registry {
             cx.timers.set(Timer::OverdueRecords, next.max(cx.now + gap(cx)));
         }
         for holder in holders.into_iter().take(PEERS_MAX) {
-            self.request_callback(cx, swim, &holder);
+            self.request_callback(cx, &cluster.members, &mut cluster.transport, &holder);
             self.catch_up_with(cx, holder);
         }
-        outdated.into_iter().for_each(|(key, stamp)| self.withdraw_outdated(cx, swim, key, stamp));
+        outdated.into_iter().for_each(|(key, stamp)| self.withdraw_outdated(cx, cluster, key, stamp));
     }
 
     /// Deletes the versions of an instance before `stamp`, on all members. This node cannot pass on the notice of that
     /// unhealthy version, because it does not have the record.
-    pub(super) fn withdraw_outdated(&mut self, cx: &mut Context, swim: &mut Swim, key: Key, stamp: Stamp) {
+    pub(super) fn withdraw_outdated(
+        &mut self,
+        cx: &mut Context,
+        cluster: &mut Cluster,
+        key: Key,
+        stamp: Stamp,
+    ) {
         let deletion = Update::Delete(key, stamp.just_before());
         if let MergeResult::Applied(_) = self.merge(cx, deletion.clone()) {
-            self.broadcast(cx, swim, &deletion, true);
+            self.broadcast(cx, cluster, &deletion, true);
         }
     }
 }

@@ -10,12 +10,17 @@ use smallvec::SmallVec;
 use super::batches::is_batchable;
 use super::messages::{self, BATCH, Item, Notice, SUBMISSION, UPDATES};
 use super::status;
+use crate::cluster::Cluster;
 use crate::collections::trie::Record as _;
 use crate::context::Context;
+use crate::gossip::broadcast::ChangeSource;
+use crate::gossip::rings::id_of_message;
 use crate::interface::error::Refusal;
 use crate::interface::event::Event;
 use crate::interface::input::StreamId;
 use crate::interface::trace::Decision;
+use crate::members::member::Status;
+use crate::members::table::Members;
 use crate::registry::anti_entropy::sync::plan_sync;
 use crate::registry::check::Health;
 use crate::registry::record::{Key, Kind, Record, Update};
@@ -24,10 +29,8 @@ use crate::registry::state::Registry;
 use crate::registry::sync_session::SyncSession;
 use crate::registry::table::MergeResult;
 use crate::swim::Swim;
-use crate::swim::joining::streams::Purpose;
-use crate::swim::spreading::broadcast::ChangeSource;
-use crate::swim::spreading::rings::id_of_message;
-use crate::swim::table::member::Status;
+use crate::transport::Transport;
+use crate::transport::streams::Purpose;
 use crate::wire::message::malformed;
 
 /// Maximum records of a session that are gossiped on. The rest spread by further sessions.
@@ -35,28 +38,28 @@ const FORWARDED_MAX: usize = 64;
 
 impl Registry {
     /// Persists and gossips this node's own changes, and answers the agents that forwarded them.
-    pub(crate) fn publish(&mut self, cx: &mut Context, swim: &mut Swim) {
+    pub(crate) fn publish(&mut self, cx: &mut Context, cluster: &mut Cluster) {
         self.save_changes(cx);
         if let Some(orphans) = &mut self.orphans {
             orphans.follow(self.table.records());
         }
         if !self.own.outbox.is_empty() {
-            self.send_outbox(cx, swim);
+            self.send_outbox(cx, cluster);
         }
-        self.push_if_udp_is_blocked(cx, swim);
+        self.push_if_udp_is_blocked(cx, &cluster.members, &cluster.transport);
         self.refill(cx);
-        if swim.rings.take_overflow() {
-            self.plan_pushes(cx, swim);
+        if cluster.gossip.rings.take_overflow() {
+            self.plan_pushes(cx, &mut cluster.members);
         }
         // Peers still have the passing results, and serve them again as soon as they learn that this node is back.
-        if !self.own.unannounced.is_empty() && can_gossip(swim) {
+        if !self.own.unannounced.is_empty() && can_gossip(&cluster.members) {
             let keys = core::mem::take(&mut self.own.unannounced);
-            self.broadcast_latest(cx, swim, keys);
+            self.broadcast_latest(cx, cluster, keys);
         }
-        self.send_results(cx, swim);
+        self.send_results(cx, &mut cluster.transport);
     }
 
-    fn send_outbox(&mut self, cx: &mut Context, swim: &mut Swim) {
+    fn send_outbox(&mut self, cx: &mut Context, cluster: &mut Cluster) {
         let is_urgent = self.own.has_new_failure;
         let updates = self.take_outbox();
         if updates.is_empty() {
@@ -71,16 +74,16 @@ impl Registry {
         // Peers withhold an instance until they have its node record, which usually comes with the first session.
         if !self.sync.compared
             && !self.sync.has_sent_node
-            && can_gossip(swim)
+            && can_gossip(&cluster.members)
             && updates.iter().map(Update::key).any(|key| key.kind == Kind::Service && key.node == key.owner)
         {
             self.sync.has_sent_node = true;
-            self.broadcast_latest(cx, swim, [self.own.key(Kind::Node, "")]);
+            self.broadcast_latest(cx, cluster, [self.own.key(Kind::Node, "")]);
         }
-        if is_urgent || !self.submit(cx, swim, &updates) {
+        if is_urgent || !self.submit(cx, cluster, &updates) {
             // Earlier changes leave first.
-            self.flush_batches(cx, swim);
-            updates.iter().for_each(|update| self.broadcast(cx, swim, update, true));
+            self.flush_batches(cx, cluster);
+            updates.iter().for_each(|update| self.broadcast(cx, cluster, update, true));
         }
     }
 
@@ -88,12 +91,12 @@ impl Registry {
     pub(super) fn broadcast_latest(
         &mut self,
         cx: &mut Context,
-        swim: &mut Swim,
+        cluster: &mut Cluster,
         keys: impl IntoIterator<Item = Key>,
     ) {
         for key in keys {
             if let Some(update) = self.table.latest(&key) {
-                self.broadcast(cx, swim, &update, true);
+                self.broadcast(cx, cluster, &update, true);
             }
         }
     }
@@ -102,19 +105,19 @@ impl Registry {
     pub(in crate::registry) fn broadcast(
         &mut self,
         cx: &mut Context,
-        swim: &mut Swim,
+        cluster: &mut Cluster,
         update: &Update,
         first: bool,
     ) {
-        if !can_gossip(swim) || self.table.withholds(update) {
+        if !can_gossip(&cluster.members) || self.table.withholds(update) {
             return;
         }
-        let (max, topic) = (swim.message_max(cx), update.key().topic(self.table.seed()));
-        let bytes = swim.packets.encode(|out| messages::encode_update(update, out));
+        let (max, topic) = (cluster.transport.message_max(cx), update.key().topic(self.table.seed()));
+        let bytes = cluster.transport.packets.encode(|out| messages::encode_update(update, out));
         if bytes.len() > max
             && let Some(preview) = status::preview(self.table.seed(), update)
         {
-            self.broadcast(cx, swim, &preview, first);
+            self.broadcast(cx, cluster, &preview, first);
         }
         // A notice names the member that sends it; the update is the same.
         let id = id_of_message(&bytes);
@@ -124,38 +127,47 @@ impl Registry {
             (false, false) => ChangeSource::Peer,
             (false, true) => ChangeSource::FirstSync,
         };
-        let mut spread = |swim: &mut Swim, topic, id, bytes: Bytes| {
-            bytes.len() <= max && swim.spread_change(cx, topic, id, bytes, source) == 0
+        let mut spread = |topic, id, bytes: Bytes| {
+            bytes.len() <= max
+                && cluster.gossip.spread_change(cx, &cluster.members, topic, id, bytes, source) == 0
         };
         let mut is_spread = true;
         if bytes.len() <= max {
-            is_spread = spread(swim, topic, id, bytes);
+            is_spread = spread(topic, id, bytes);
         } else {
             if let Update::Put(record) = update
                 && status::can_describe(record)
             {
-                let status = swim.packets.encode(|out| messages::encode_status(record, out));
-                is_spread = spread(swim, topic, id_of_message(&status), status);
+                let status = cluster.transport.packets.encode(|out| messages::encode_status(record, out));
+                is_spread = spread(topic, id_of_message(&status), status);
             }
             if !self.table.lacks_output(update.key()) {
-                let notice = swim
+                let notice = cluster
+                    .transport
                     .packets
                     .encode(|out| messages::encode_notice(&self.own.me, update, bytes.len(), out));
                 // It has its own topic, so that it does not replace the status in the queue.
-                is_spread &= spread(swim, !topic, id, notice);
+                is_spread &= spread(!topic, id, notice);
             }
         }
         if !is_spread {
             // Some members will miss this update, or one that it displaced.
-            self.plan_pushes(cx, swim);
+            self.plan_pushes(cx, &mut cluster.members);
         }
     }
 
-    pub(crate) fn on_gossip(&mut self, cx: &mut Context, swim: &mut Swim, from: SocketAddr, body: &[u8]) {
+    pub(crate) fn on_gossip(
+        &mut self,
+        cx: &mut Context,
+        cluster: &mut Cluster,
+        swim: &Swim,
+        from: SocketAddr,
+        body: &[u8],
+    ) {
         let mut items: SmallVec<[Item; 4]> = SmallVec::new();
         let read = messages::decode(body, &self.table, &mut self.texts, |item| items.push(item));
         let is_batched = match read {
-            Ok(count) => self.pass_to_tree(cx, swim, body, count, &items),
+            Ok(count) => self.pass_to_tree(cx, cluster, body, count, &items),
             Err(error) => {
                 cx.refuse(from, malformed("registry gossip", error));
                 false
@@ -165,7 +177,7 @@ impl Registry {
             match item {
                 Item::Update(update) => {
                     let evicted = self.table.dropped().stamp_of(update.key());
-                    let merged = self.on_update(cx, swim, from, &update);
+                    let merged = self.on_update(cx, &cluster.members, swim, from, &update);
                     // Other members may still have the previous version.
                     let is_relayed =
                         merged == MergeResult::Full && evicted.is_some_and(|it| it < update.stamp());
@@ -173,30 +185,30 @@ impl Registry {
                         self.apply_cancellation(cx, &update);
                         if is_batchable(update.key()) {
                             self.batches.on_change(cx);
-                            self.batches.prepare(cx.now, swim);
+                            self.batches.prepare(cx.now, &cluster.members, &cluster.transport);
                         }
                         if !is_batched {
-                            self.broadcast(cx, swim, &update, false);
+                            self.broadcast(cx, cluster, &update, false);
                         }
                     }
                 }
-                Item::Notice(notice) => self.on_notice(cx, swim, notice),
+                Item::Notice(notice) => self.on_notice(cx, cluster, notice),
                 Item::Callback(peer) => {
-                    if peer != swim.me && swim.members.with_registry(&peer).is_some() {
+                    if peer != cluster.members.local.name && cluster.members.with_registry(&peer).is_some() {
                         self.fallback.add_peer(cx, peer);
                     }
                 }
             }
         }
-        self.fetch(cx, swim);
-        self.publish(cx, swim);
+        self.fetch(cx, &cluster.members, &mut cluster.transport);
+        self.publish(cx, cluster);
     }
 
     /// Returns whether the tree spreads this valid message of `count` items, so that the rings need not.
     fn pass_to_tree(
         &mut self,
         cx: &mut Context,
-        swim: &mut Swim,
+        cluster: &mut Cluster,
         body: &[u8],
         count: usize,
         items: &[Item],
@@ -207,22 +219,29 @@ impl Registry {
                 let key = |item: &Item| {
                     if let Item::Update(update) = item { Some(update.key().clone()) } else { None }
                 };
-                self.on_submission(cx, swim, updates.to_vec(), items.iter().filter_map(key).collect())
+                self.on_submission(cx, cluster, updates.to_vec(), items.iter().filter_map(key).collect())
             }
             // Several updates in one message are a batch that this node has requested. Its children lack it too.
-            (BATCH, 1..) | (UPDATES, 2..) => self.batches.forward(cx, swim, updates),
+            (BATCH, 1..) | (UPDATES, 2..) => self.batches.forward(cx, cluster, updates),
             _ => false,
         }
     }
 
     /// Merges a received update, or holds it back until its owner is known.
-    fn on_update(&mut self, cx: &mut Context, swim: &Swim, from: SocketAddr, update: &Update) -> MergeResult {
+    fn on_update(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        swim: &Swim,
+        from: SocketAddr,
+        update: &Update,
+    ) -> MergeResult {
         let owner = &update.key().owner;
-        if swim.own_name.is_in_doubt() && *owner == swim.me {
+        if members.local.is_name_in_doubt() && *owner == members.local.name {
             // This is probably a record of the name's holder, which must not be corrected.
             return MergeResult::Known;
         }
-        if is_held_back(swim, owner) {
+        if is_held_back(members, swim, owner) {
             self.held_back.push(cx.now, update.clone());
             return MergeResult::Known;
         }
@@ -230,7 +249,7 @@ impl Registry {
         match &merged {
             MergeResult::Full => cx.refuse(from, Refusal::Full("the registry")),
             MergeResult::Applied(old) if update.key().is_external() => {
-                self.on_external_changed(cx, swim, update.key(), old.as_ref());
+                self.on_external_changed(cx, members, update.key(), old.as_ref());
             }
             MergeResult::Applied(old) if is_restart(old.as_ref(), update) => {
                 cx.event(Event::Restarted { member: owner.clone(), generation: update.stamp().generation });
@@ -245,28 +264,29 @@ impl Registry {
     }
 
     /// A member advertises a record that is too large to gossip.
-    fn on_notice(&mut self, cx: &mut Context, swim: &mut Swim, notice: Notice) {
+    fn on_notice(&mut self, cx: &mut Context, cluster: &mut Cluster, notice: Notice) {
         let is_evicted = self.table.dropped().stamp_of(&notice.key).is_some_and(|it| it < notice.stamp);
         if is_evicted && notice.key.kind == Kind::Service && notice.stamp.health() == Some(Health::Critical) {
-            return self.withdraw_outdated(cx, swim, notice.key, notice.stamp);
+            return self.withdraw_outdated(cx, cluster, notice.key, notice.stamp);
         }
         let known = !self.table.lacks(&notice.key, notice.stamp);
-        let of_others = notice.key.owner != swim.me && notice.holder != swim.me;
-        let holder = swim.members.get(&notice.holder);
+        let of_others =
+            notice.key.owner != cluster.members.local.name && notice.holder != cluster.members.local.name;
+        let holder = cluster.members.get(&notice.holder);
         if known || !of_others || !holder.is_some_and(|member| member.marked()) {
             return;
         }
         self.awaited.add(cx, notice.clone());
-        if !is_member(swim, &notice.key.owner) || !self.fetches.add(notice) {
+        if !is_member(&cluster.members, &notice.key.owner) || !self.fetches.add(notice) {
             plan_sync(cx);
         }
     }
 
     /// Opens streams for records to be fetched, as far as there may be more.
-    fn fetch(&mut self, cx: &mut Context, swim: &mut Swim) {
+    fn fetch(&mut self, cx: &mut Context, members: &Members, transport: &mut Transport) {
         while let Some(request) = self.fetches.next() {
-            let holder = swim.members.get(&request.holder).map(|member| member.addr());
-            let Some(id) = holder.and_then(|addr| swim.dial(cx, addr, Purpose::Registry).ok()) else {
+            let holder = members.get(&request.holder).map(|member| member.addr());
+            let Some(id) = holder.and_then(|addr| transport.dial(cx, addr, Purpose::Registry).ok()) else {
                 // Other holders are tried. Anti-entropy finds the records that have none.
                 if self.fetches.not_opened(&request) {
                     plan_sync(cx);
@@ -279,11 +299,17 @@ impl Registry {
     }
 
     /// A stream has ended on which records may have been fetched.
-    pub(crate) fn on_fetch_ended(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId) {
+    pub(crate) fn on_fetch_ended(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        transport: &mut Transport,
+        id: StreamId,
+    ) {
         if self.fetches.ended(id) {
             plan_sync(cx);
         }
-        self.fetch(cx, swim);
+        self.fetch(cx, members, transport);
     }
 
     /// Merges a session's updates, and gossips the first of them. The session counts those that were new,
@@ -291,7 +317,8 @@ impl Registry {
     pub(crate) fn on_session_updates(
         &mut self,
         cx: &mut Context,
-        swim: &mut Swim,
+        cluster: &mut Cluster,
+        swim: &Swim,
         from: SocketAddr,
         updates: &[Update],
         session: &mut SyncSession,
@@ -309,11 +336,11 @@ impl Registry {
             };
             // Neither gossip nor the held-back updates carry the time left, so they would restart the TTL.
             let is_aged = left.is_some_and(|(record, left)| record.has_aged(left));
-            if is_aged && is_held_back(swim, &update.key().owner) {
+            if is_aged && is_held_back(&cluster.members, swim, &update.key().owner) {
                 self.held_back.miss(update.key().owner.clone());
                 continue;
             }
-            match self.on_update(cx, swim, from, update) {
+            match self.on_update(cx, &cluster.members, swim, from, update) {
                 MergeResult::Applied(old) => {
                     session.applied += 1;
                     if let Some((record, left)) = left {
@@ -322,10 +349,11 @@ impl Registry {
                     if is_aged {
                         has_aged = true;
                     } else if is_new_failure(old.as_ref(), update)
-                        || session.applied <= forwarded_max && !self.batches.expect_synced(cx, swim, update)
+                        || session.applied <= forwarded_max
+                            && !self.batches.expect_synced(cx, &cluster.members, &cluster.transport, update)
                         || is_restart(old.as_ref(), update)
                     {
-                        self.broadcast(cx, swim, update, false);
+                        self.broadcast(cx, cluster, update, false);
                     }
                     if session.applied > forwarded_max
                         && !core::mem::replace(&mut session.exceeds_gossip, true)
@@ -341,19 +369,25 @@ impl Registry {
             self.plan_follow_ups(cx);
         }
         self.table.share(pool);
-        self.publish(cx, swim);
+        self.publish(cx, cluster);
     }
 
     /// Merges the held-back updates of a live member, and releases an external node with its name.
-    pub(crate) fn on_member_alive(&mut self, cx: &mut Context, swim: &mut Swim, name: &Text) {
+    pub(crate) fn on_member_alive(
+        &mut self,
+        cx: &mut Context,
+        cluster: &mut Cluster,
+        swim: &Swim,
+        name: &Text,
+    ) {
         if *name != self.own.me {
             self.on_agent(cx, name);
-            self.orphan_if_without_registry(cx, swim, name);
+            self.orphan_if_without_registry(cx, &cluster.members, name);
         }
         if self.table.restore_owner(name) {
-            self.on_owner_returned(cx, swim, name);
+            self.on_owner_returned(cx, &cluster.members, name);
         }
-        self.on_name_settled(cx, swim, name);
+        self.on_name_settled(cx, cluster, swim, name);
     }
 
     /// Drops what was held back under a member's name, because the duplicate may have written it.
@@ -364,26 +398,44 @@ impl Registry {
     }
 
     /// What was held back of a member may be merged.
-    pub(crate) fn on_name_settled(&mut self, cx: &mut Context, swim: &mut Swim, name: &Text) {
+    pub(crate) fn on_name_settled(
+        &mut self,
+        cx: &mut Context,
+        cluster: &mut Cluster,
+        swim: &Swim,
+        name: &Text,
+    ) {
         let (released, missed) = self.held_back.release(cx.now, name);
         if missed {
             plan_sync(cx);
         }
         for update in released {
-            let from = swim.members.get(name).map(|member| member.addr());
-            if let MergeResult::Applied(_) = self.on_update(cx, swim, from.unwrap_or(swim.addr), &update) {
-                self.broadcast(cx, swim, &update, false);
+            let from = cluster.members.get(name).map(|member| member.addr());
+            if let MergeResult::Applied(_) = self.on_update(
+                cx,
+                &cluster.members,
+                swim,
+                from.unwrap_or(cluster.members.local.addr),
+                &update,
+            ) {
+                self.broadcast(cx, cluster, &update, false);
             }
         }
     }
 
     /// A peer has described a member that departed earlier, so its records are missing here.
-    pub(crate) fn on_member_learned(&mut self, cx: &mut Context, swim: &mut Swim, name: &Text) {
+    pub(crate) fn on_member_learned(
+        &mut self,
+        cx: &mut Context,
+        cluster: &mut Cluster,
+        swim: &Swim,
+        name: &Text,
+    ) {
         self.table.add_former_owner(name.clone());
-        if swim.members.get(name).is_some_and(|it| !it.identity.lacks_registry()) {
+        if cluster.members.get(name).is_some_and(|it| !it.identity.lacks_registry()) {
             self.expect_absent_records();
         }
-        self.on_name_settled(cx, swim, name);
+        self.on_name_settled(cx, cluster, swim, name);
     }
 
     /// A member departed so long ago that new members of release 0.3.0 and earlier do not learn of it.
@@ -412,18 +464,18 @@ fn is_new_failure(old: Option<&Record>, update: &Update) -> bool {
     health(new) > health(old)
 }
 
-fn can_gossip(swim: &Swim) -> bool {
-    swim.others_with_registry() > 0 && !swim.own_name.is_in_doubt()
+fn can_gossip(members: &Members) -> bool {
+    members.others_with_registry() > 0 && !members.local.is_name_in_doubt()
 }
 
-fn is_held_back(swim: &Swim, owner: &str) -> bool {
+fn is_held_back(members: &Members, swim: &Swim, owner: &str) -> bool {
     // Of a name that is claimed at two addresses, these may be records of either host.
-    !is_member(swim, owner) || swim.conflicts.is_open(owner)
+    !is_member(members, owner) || swim.has_conflict(owner)
 }
 
 /// Whether records of this owner are merged.
-fn is_member(swim: &Swim, owner: &str) -> bool {
-    swim.members.get(owner).is_some_and(|member| member.status != Status::None)
+fn is_member(members: &Members, owner: &str) -> bool {
+    members.get(owner).is_some_and(|member| member.status != Status::None)
 }
 
 fn written(update: &Update) -> Decision {

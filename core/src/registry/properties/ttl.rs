@@ -9,16 +9,15 @@ use alloc::sync::Arc;
 use core::time::Duration;
 
 use super::{record_key, value};
-use crate::context::Context;
-use crate::context::timers;
+use crate::cluster::Cluster;
+use crate::context::{Context, timers};
 use crate::interface::trace::Decision;
+use crate::members::member::State;
 use crate::registry::command::RegistryError;
 use crate::registry::gossip::messages;
 use crate::registry::record::{Body, Key, Record, Update};
 use crate::registry::service::{Service, Text};
 use crate::registry::state::Registry;
-use crate::swim::Swim;
-use crate::swim::table::member::State;
 
 /// The name of the metadata that holds the TTL in milliseconds. It sorts after the value, where earlier releases
 /// ignore it.
@@ -126,7 +125,13 @@ impl Registry {
         }
     }
 
-    pub(crate) fn on_property_expired(&mut self, cx: &mut Context, swim: &mut Swim, member: &str, key: &str) {
+    pub(crate) fn on_property_expired(
+        &mut self,
+        cx: &mut Context,
+        cluster: &mut Cluster,
+        member: &str,
+        key: &str,
+    ) {
         let Some(record) = self.table.find(record_key(member, key)) else { return };
         let (key, stamp) = (record.key().clone(), record.stamp());
         if key.owner == self.own.me {
@@ -136,16 +141,18 @@ impl Registry {
         // With the record's own stamp, the deletion cannot undo a later write.
         let deletion = Update::Delete(key, stamp);
         self.table.merge(deletion.clone(), cx.now + cx.config.registry.tombstone_for);
-        let Some(owner) = swim.members.get(member) else { return };
+        let Some(owner) = cluster.members.get(member) else { return };
         if owner.state != State::Alive {
             // Members that run 0.4.0 count the whole TTL from their join. A live owner tells them itself.
-            self.broadcast(cx, swim, &deletion, false);
-        } else if swim.stall.last_stalled(cx.now) == Some(cx.now) {
+            self.broadcast(cx, cluster, &deletion, false);
+        } else if cluster.transport.stall.last_stalled(cx.now) == Some(cx.now) {
             // This node's clock may have jumped. The owner can object before anti-entropy spreads the deletion.
-            let (addr, bytes) =
-                (owner.addr(), swim.packets.encode(|out| messages::encode_update(&deletion, out)));
-            if bytes.len() <= swim.message_max(cx) {
-                swim.packets.send_direct(cx, addr, &bytes);
+            let (addr, bytes) = (
+                owner.addr(),
+                cluster.transport.packets.encode(|out| messages::encode_update(&deletion, out)),
+            );
+            if bytes.len() <= cluster.transport.message_max(cx) {
+                cluster.transport.packets.send_direct(cx, addr, &bytes);
             }
         }
     }

@@ -5,11 +5,12 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use crate::context::Context;
+use crate::members::table::Members;
 use crate::registry::own::share;
 use crate::registry::service::Text;
 use crate::registry::state::Registry;
 use crate::registry::view::RegistryView;
-use crate::swim::Swim;
+use crate::transport::Transport;
 
 /// Maximum length of [`CatalogStatus::evicted_owners`].
 const OWNERS_MAX: usize = 8;
@@ -42,7 +43,7 @@ pub struct CatalogStatus {
 }
 
 impl Registry {
-    pub(crate) fn status(&self, cx: &Context, swim: &Swim) -> CatalogStatus {
+    pub(crate) fn status(&self, cx: &Context, members: &Members, transport: &Transport) -> CatalogStatus {
         let (config, dropped) = (&cx.config.registry, self.table.dropped());
         let stale_since = self.fallback.stale_since().into_iter().chain(self.awaited.since()).min();
         CatalogStatus {
@@ -55,8 +56,8 @@ impl Registry {
             evicted_records: dropped.records,
             dropped_outputs: dropped.originals.len(),
             evicted_owners: dropped.owners().take(OWNERS_MAX).cloned().collect(),
-            stale_for: stale_since.filter(|_| swim.others_with_registry() > 0).map(|it| cx.now.since(it)),
-            is_tcp_only: swim.is_tcp_only(cx) && swim.others_alive(),
+            stale_for: stale_since.filter(|_| members.others_with_registry() > 0).map(|it| cx.now.since(it)),
+            is_tcp_only: transport.is_tcp_only(cx) && members.others_alive(),
         }
     }
 }

@@ -14,8 +14,8 @@ use crate::config::Coalesce;
 use crate::interface::event::{MemberEvent, MemberEventKind, UserEvent};
 use crate::interface::lamport::LamportTime;
 use crate::interface::time::Time;
+use crate::members::member::{Identity, Member};
 use crate::serf::events::reorder::cost;
-use crate::swim::table::member::{Identity, Member};
 
 /// Bytes of user events held back at most; more close the window early.
 const USER_BYTES_MAX: usize = 1 << 20;
@@ -236,7 +236,7 @@ mod tests {
         Arc, Coalesce, LamportTime, Member, MemberCoalescer, MemberEvent, MemberEventKind, Time,
         USER_BYTES_MAX, UserCoalescer, UserEvent,
     };
-    use crate::swim::table::member::{Identity, State, Status, Versions};
+    use crate::members::member::{Identity, State, Status, Versions};
 
     const RULE: Coalesce = Coalesce { period: Duration::from_secs(3), quiescent: Duration::from_secs(1) };
 

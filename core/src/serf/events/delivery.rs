@@ -14,11 +14,13 @@ use crate::interface::input::WriteId;
 use crate::interface::lamport::LamportTime;
 use crate::interface::output::{Output, Persist};
 use crate::interface::time::Time;
+use crate::members::table::Members;
 use crate::serf::Serf;
 use crate::serf::events::coalesce::UserCoalescer;
 use crate::serf::events::delivered::{DeliveredEvents, EventId, fingerprint};
 use crate::serf::events::reorder::{self, ReorderBuffer};
-use crate::swim::Swim;
+use crate::swim::joining::push_pull::{exchange_interval, start_push_pull};
+use crate::transport::Transport;
 
 /// Limit for events that wait for the disk; beyond it the oldest are delivered without waiting.
 const WAITING_BYTES_MAX: usize = 1 << 20;
@@ -181,9 +183,9 @@ fn id_of(event: &UserEvent) -> EventId {
 
 impl Serf {
     /// Members joined, departed or changed.
-    pub(crate) fn on_membership_change(&mut self, cx: &Context, swim: &Swim) {
+    pub(crate) fn on_membership_change(&mut self, cx: &Context, members: &Members) {
         if let Some(delivery) = &mut self.delivery {
-            delivery.settle(&cx.config, swim.all_on_rings(cx));
+            delivery.settle(&cx.config, members.all_on_rings(cx));
         }
     }
 
@@ -235,17 +237,22 @@ impl Serf {
     }
 
     /// Delivers due events, and starts a push/pull if one is missing.
-    pub(crate) fn on_user_events_tick(&mut self, cx: &mut Context, swim: &mut Swim) {
-        if swim.others_alive() {
+    pub(crate) fn on_user_events_tick(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        transport: &mut Transport,
+    ) {
+        if members.others_alive() {
             self.start_participating(cx, LamportTime(1));
         }
         self.deliver_events(cx, false);
         let Some(delivery) = &mut self.delivery else { return };
-        let interval = swim.exchange_interval(cx);
+        let interval = exchange_interval(cx, members);
         let pause = interval.map_or(Duration::MAX, |interval| interval / EXCHANGE_SHARE);
         if delivery.order.as_mut().is_some_and(|order| order.needs_sync(cx.now, pause)) && interval.is_some()
         {
-            swim.exchange(cx);
+            start_push_pull(cx, members, transport);
         }
         cx.timers.set_tick(Tick::UserEvents, delivery.due());
     }

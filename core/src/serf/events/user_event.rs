@@ -2,14 +2,15 @@
 
 use bytes::Bytes;
 
+use crate::cluster::Cluster;
 use crate::context::Context;
+use crate::gossip::random::Class;
 use crate::interface::command::CommandError;
 use crate::interface::event::UserEvent;
 use crate::interface::lamport::LamportTime;
 use crate::serf::events::dedup::DedupResult;
 use crate::serf::{Serf, user_message};
 use crate::swim::Swim;
-use crate::swim::spreading::gossip::Class;
 use crate::wire::limits::LARGE_MAX;
 use crate::wire::serf_message as serf;
 
@@ -18,6 +19,7 @@ impl Serf {
     pub(crate) fn issue_event(
         &mut self,
         cx: &mut Context,
+        cluster: &mut Cluster,
         swim: &mut Swim,
         name: &str,
         payload: &Bytes,
@@ -38,11 +40,11 @@ impl Serf {
         }
         self.clocks.event.increment();
         self.on_user_event(cx, &message);
-        if !swim.others_alive() {
+        if !cluster.members.others_alive() {
             self.flush_events(cx);
         }
         let ltime = message.ltime;
-        self.broadcast(cx, swim, Class::Event, bytes, None);
+        self.broadcast(cx, cluster, swim, Class::Event, bytes, None);
         Ok(ltime)
     }
 

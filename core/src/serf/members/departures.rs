@@ -9,19 +9,22 @@
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
+use crate::cluster::Cluster;
 use crate::collections::hash;
 use crate::config::Config;
 use crate::context::Context;
+use crate::context::notice::Notice;
 use crate::interface::time::Time;
+use crate::members::claim::AliveClaim;
+use crate::members::member::{Member, State, Status};
+use crate::members::table::{Departed, Members};
 use crate::rng::Rng;
 use crate::serf::Serf;
 use crate::serf::members::intent::IntentKind;
 use crate::serf::members::non_members::{PRUNED_MAX, longest_retention};
 use crate::serf::members::reap::retention;
-use crate::swim::table::claim::AliveClaim;
-use crate::swim::table::member::{Member, State, Status};
-use crate::swim::table::members::Departed;
-use crate::swim::{Notice, Swim};
+use crate::swim::Swim;
+use crate::swim::claims::admission::admits_departed;
 use crate::wire::message::PushNode;
 use crate::wire::serf_message::{Departure, Departures, Digests, Leave, Prune};
 
@@ -35,19 +38,19 @@ pub(crate) const fn shares_departures(config: &Config) -> bool {
 
 /// The members that this node tells others about. Those at incarnation 0 come from its snapshot, which may be so old
 /// that the cluster has reaped them.
-fn shared(swim: &Swim) -> impl Iterator<Item = (&Member, &Departed)> {
-    let all = swim.members.all_departed().filter_map(|(name, it)| Some((swim.members.get(name)?, it)));
+fn shared(members: &Members) -> impl Iterator<Item = (&Member, &Departed)> {
+    let all = members.all_departed().filter_map(|(name, it)| Some((members.get(name)?, it)));
     all.filter(|(member, _)| member.has_departed() && member.incarnation > 0)
 }
 
 /// The digest omits statuses and their times, because Serf's own state reconciles them.
-pub(crate) fn departed_digest(swim: &Swim) -> u64 {
+pub(crate) fn departed_digest(members: &Members) -> u64 {
     let digests =
-        shared(swim).map(|(member, _)| hash::bytes(member.identity.ring_hash, &member.identity.meta));
+        shared(members).map(|(member, _)| hash::bytes(member.identity.ring_hash, &member.identity.meta));
     digests.fold(0, u64::wrapping_add)
 }
 
-fn list_departed<'a>(swim: &'a Swim, now: Time, rng: &mut Rng) -> Vec<Departure<'a>> {
+fn list_departed<'a>(members: &'a Members, now: Time, rng: &mut Rng) -> Vec<Departure<'a>> {
     let describe = |(member, departed): (&'a Member, &Departed)| Departure {
         node: PushNode::with_state(
             member,
@@ -56,7 +59,7 @@ fn list_departed<'a>(swim: &'a Swim, now: Time, rng: &mut Rng) -> Vec<Departure<
         ltime: member.status_ltime,
         age: departed.age(now),
     };
-    let mut list: Vec<_> = shared(swim).map(describe).collect();
+    let mut list: Vec<_> = shared(members).map(describe).collect();
     if list.len() > LISTED_MAX {
         // Later push/pulls bring the rest.
         let start = rng.index(list.len());
@@ -67,26 +70,25 @@ fn list_departed<'a>(swim: &'a Swim, now: Time, rng: &mut Rng) -> Vec<Departure<
 }
 
 impl Serf {
-    pub(crate) fn has_departures(&self, swim: &Swim) -> bool {
-        swim.members.all_departed().len() > 0
-            || self.non_members.as_ref().is_some_and(|it| !it.pruned.is_empty())
+    pub(crate) fn has_departures(&self, members: &Members) -> bool {
+        members.all_departed().len() > 0 || self.non_members.as_ref().is_some_and(|it| !it.pruned.is_empty())
     }
 
     /// Encodes the extension of a push/pull. `theirs` are the digests in the push/pull that this node replies to.
     pub(crate) fn encode_departures(
         &self,
         cx: &mut Context,
-        swim: &Swim,
+        members: &Members,
         records: Option<u64>,
         theirs: Option<Digests>,
     ) -> Vec<u8> {
         let pruned =
             self.prunes(cx.now).map(|it| hash::bytes(0, it.name.as_bytes())).fold(0, u64::wrapping_add);
-        let ours = Digests { departed: departed_digest(swim), pruned, records };
+        let ours = Digests { departed: departed_digest(members), pruned, records };
         let theirs = theirs.filter(|_| !bug!(cx, HidesDepartures)).unwrap_or(ours);
         let (mut departed, mut pruned, mut out) = (Vec::new(), Vec::new(), Vec::new());
         if theirs.departed != ours.departed {
-            departed = list_departed(swim, cx.now, &mut cx.rng);
+            departed = list_departed(members, cx.now, &mut cx.rng);
         }
         if theirs.pruned != ours.pruned {
             pruned.extend(self.prunes(cx.now));
@@ -96,41 +98,51 @@ impl Serf {
     }
 
     /// Must run before Serf's own state is merged, which would take these members for ones that are about to join.
-    pub(crate) fn merge_departures(&mut self, cx: &mut Context, swim: &mut Swim, theirs: &Departures<'_>) {
+    pub(crate) fn merge_departures(
+        &mut self,
+        cx: &mut Context,
+        cluster: &mut Cluster,
+        swim: &mut Swim,
+        theirs: &Departures<'_>,
+    ) {
         for prune in theirs.pruned().take(PRUNED_MAX) {
-            self.merge_prune(cx, swim, &prune);
+            self.merge_prune(cx, cluster, swim, &prune);
         }
         for departure in theirs.departed().take(LISTED_MAX) {
-            self.merge_departure(cx, swim, &departure);
+            self.merge_departure(cx, &mut cluster.members, &departure);
         }
     }
 
-    fn merge_prune(&mut self, cx: &mut Context, swim: &mut Swim, prune: &Prune<'_>) {
+    fn merge_prune(&mut self, cx: &mut Context, cluster: &mut Cluster, swim: &mut Swim, prune: &Prune<'_>) {
         let Prune { name, ltime, remaining } = *prune;
-        let is_outdated = match swim.members.view().get(name) {
+        let is_outdated = match cluster.members.view().get(name) {
             Some(member) => !member.has_departed() || member.status_ltime >= ltime,
             None => self.early_intent(name).is_some_and(|it| it.kind == IntentKind::Join && it.ltime > ltime),
         };
-        if is_outdated || remaining.is_zero() || self.pruned(name).is_some() || *name == *swim.me {
+        if is_outdated
+            || remaining.is_zero()
+            || self.pruned(name).is_some()
+            || *name == *cluster.members.local.name
+        {
             return;
         }
         if cx.witness(&mut self.clocks.member, ltime) {
             self.record_prune_until(cx.now + remaining.min(longest_retention(&cx.config)), name, ltime);
-            self.on_leave_intent(cx, swim, &Leave { ltime, node: name, prune: true });
+            self.on_leave_intent(cx, cluster, swim, &Leave { ltime, node: name, prune: true });
         }
     }
 
-    fn merge_departure(&mut self, cx: &mut Context, swim: &mut Swim, departure: &Departure<'_>) {
+    fn merge_departure(&mut self, cx: &mut Context, members: &mut Members, departure: &Departure<'_>) {
         let Departure { node: PushNode { name, addr, port, meta, incarnation, state, versions }, ltime, age } =
             *departure;
         let (Some(versions), State::Dead | State::Left) = (versions, state) else { return };
         let addr = SocketAddr::new(addr, port);
         let claim = AliveClaim { name, addr, incarnation, meta, versions, is_restarting: false };
-        if !swim.admits_departed(cx, &claim) {
+        if !admits_departed(cx, members, &claim) {
             return;
         }
-        if let Some(known) = swim.members.get(name) {
-            return update_tags(cx, swim, known.clone(), &claim, departure);
+        if let Some(known) = members.get(name) {
+            return update_tags(cx, members, known.clone(), &claim, departure);
         }
         // An intent may have overtaken the push/pull.
         let intent = self.early_intent(name).filter(|intent| intent.ltime > ltime);
@@ -143,23 +155,23 @@ impl Serf {
             return;
         }
         let member = Member {
-            hash: swim.members.hash(name),
+            hash: members.hash(name),
             identity: claim.identity(None),
             status: Status::None,
             status_ltime: ltime,
             incarnation,
             state: State::Forgotten,
         };
-        self.set_status(cx, swim, &member, status, intent.map_or(ltime, |it| it.ltime));
-        swim.members.mark_departed_earlier(&member.identity.name, cx.now, age);
-        swim.notices.push(Notice::Learned(member.identity.name.clone()));
+        self.set_status(cx, members, &member, status, intent.map_or(ltime, |it| it.ltime));
+        members.mark_departed_earlier(&member.identity.name, cx.now, age);
+        cx.notices.push(Notice::Learned(member.identity.name.clone()));
     }
 }
 
 /// Adopts a departed member's last tags, which may not have reached this node before the member failed.
 fn update_tags(
-    cx: &Context,
-    swim: &mut Swim,
+    cx: &mut Context,
+    members: &mut Members,
     known: Member,
     claim: &AliveClaim<'_>,
     departure: &Departure<'_>,
@@ -170,11 +182,11 @@ fn update_tags(
     }
     let name = known.identity.name.clone();
     if known.incarnation == 0 {
-        swim.members.mark_departed_earlier(&name, cx.now, departure.age);
-        swim.members.mark_reported(&name);
-        swim.notices.push(Notice::Learned(name));
+        members.mark_departed_earlier(&name, cx.now, departure.age);
+        members.mark_reported(&name);
+        cx.notices.push(Notice::Learned(name));
     }
     // Incarnations do not tell which of two addresses is newer, so each node keeps dialing the one that it knows.
     let identity = AliveClaim { addr: known.addr(), ..*claim }.identity(Some(&known));
-    swim.members.put(Member { identity, incarnation: claim.incarnation, ..known });
+    members.put(Member { identity, incarnation: claim.incarnation, ..known });
 }

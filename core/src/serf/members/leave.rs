@@ -1,73 +1,93 @@
 //! The announcements of a graceful leave: a leave intent, then SWIM's dead message. `node/leave.rs` decides when they may
 //! be sent (`core/docs/serf.md#leaving`).
 
+use crate::cluster::Cluster;
 use crate::context::Context;
 use crate::context::timers::{Key, Tick};
+use crate::gossip::random::Class;
 use crate::interface::command::{CommandError, Reply, Token};
 use crate::interface::time::Time;
+use crate::members::table::Members;
 use crate::serf::departures::shares_departures;
 use crate::serf::{LeaveOutcome, Leaving, Serf, Wait, reply, user_message};
 use crate::swim::Swim;
-use crate::swim::spreading::gossip::Class;
 use crate::wire::serf_message::Leave;
 
 impl Serf {
-    pub(crate) fn announce_leave(&mut self, cx: &mut Context, swim: &mut Swim, token: Token) {
+    pub(crate) fn announce_leave(
+        &mut self,
+        cx: &mut Context,
+        cluster: &mut Cluster,
+        swim: &mut Swim,
+        token: Token,
+    ) {
         self.leaving = Leaving::Intent(token);
         self.update_snapshot(cx, |snapshot, now| snapshot.leave(now));
-        if !self.send_leave_intent(cx, swim, Some(Wait::Leave)) {
-            self.leave_on(cx, swim);
+        if !self.send_leave_intent(cx, cluster, swim, Some(Wait::Leave)) {
+            self.leave_on(cx, cluster, swim);
         }
     }
 
     /// Returns whether there was a member to send it to.
-    fn send_leave_intent(&mut self, cx: &mut Context, swim: &mut Swim, wait: Option<Wait>) -> bool {
-        let me = swim.me.clone();
+    fn send_leave_intent(
+        &mut self,
+        cx: &mut Context,
+        cluster: &mut Cluster,
+        swim: &mut Swim,
+        wait: Option<Wait>,
+    ) -> bool {
+        let me = cluster.members.local.name.clone();
         let leave = Leave { ltime: self.clocks.member.now(), node: &me, prune: false };
         self.clocks.member.increment();
-        self.on_leave_intent(cx, swim, &leave);
-        if !swim.others_alive() {
+        self.on_leave_intent(cx, cluster, swim, &leave);
+        if !cluster.members.others_alive() {
             return false;
         }
         let waiter = wait.map(|wait| self.wait(cx, wait));
-        self.broadcast(cx, swim, Class::Intent, user_message(|out| leave.encode(out)), waiter);
+        self.broadcast(cx, cluster, swim, Class::Intent, user_message(|out| leave.encode(out)), waiter);
         true
     }
 
     /// The intent of a node that has just returned can overtake its alive message, which then cancels the intent.
-    pub(crate) fn repeat_leave_intent(&mut self, cx: &mut Context, swim: &mut Swim) {
-        self.send_leave_intent(cx, swim, None);
+    pub(crate) fn repeat_leave_intent(&mut self, cx: &mut Context, cluster: &mut Cluster, swim: &mut Swim) {
+        self.send_leave_intent(cx, cluster, swim, None);
     }
 
-    pub(crate) fn announce_dead(&mut self, cx: &mut Context, swim: &mut Swim, token: Token) {
+    pub(crate) fn announce_dead(
+        &mut self,
+        cx: &mut Context,
+        cluster: &mut Cluster,
+        swim: &mut Swim,
+        token: Token,
+    ) {
         self.leaving = Leaving::Dead(token);
-        let others = swim.others_alive();
+        let others = cluster.members.others_alive();
         let waiter = others.then(|| self.wait(cx, Wait::Leave));
-        swim.leave(cx, waiter);
+        swim.leave(cx, cluster, waiter);
         if !others {
-            self.leave_on(cx, swim);
+            self.leave_on(cx, cluster, swim);
         }
     }
 
     /// Advances the leave when a broadcast is done or its timer has expired.
-    pub(crate) fn leave_on(&mut self, cx: &mut Context, swim: &mut Swim) {
+    pub(crate) fn leave_on(&mut self, cx: &mut Context, cluster: &mut Cluster, swim: &mut Swim) {
         let has_registry = cx.config.registry.enabled;
         match self.leaving {
             Leaving::Joining(token) => {
-                self.leave_unannounced(cx, swim, token, LeaveOutcome::Unconfirmed);
-                if !swim.own_name.is_in_doubt() {
-                    self.send_leave_intent(cx, swim, None);
-                    swim.leave(cx, None);
+                self.leave_unannounced(cx, &mut cluster.members, token, LeaveOutcome::Unconfirmed);
+                if !cluster.members.local.is_name_in_doubt() {
+                    self.send_leave_intent(cx, cluster, swim, None);
+                    swim.leave(cx, cluster, None);
                 }
             }
             Leaving::Intent(token) if has_registry => self.leaving = Leaving::HandingOver(token),
-            Leaving::Intent(token) => self.announce_dead(cx, swim, token),
+            Leaving::Intent(token) => self.announce_dead(cx, cluster, swim, token),
             Leaving::Dead(token) => {
                 self.leaving = Leaving::Settling(token);
                 let delay = cx.config.leave.propagate_delay;
                 cx.timers.set_tick(Tick::Leave, cx.now + delay);
                 let is_new = cx.timers.is_set(&Key::Young) || cx.timers.tick(Tick::AfterJoin) != Time::MAX;
-                if is_new && swim.others_alive() && shares_departures(&cx.config) {
+                if is_new && cluster.members.others_alive() && shares_departures(&cx.config) {
                     cx.timers.set(Key::RepeatLeave, cx.now + delay / 2);
                 }
             }
@@ -80,11 +100,11 @@ impl Serf {
     pub(crate) fn leave_unannounced(
         &mut self,
         cx: &mut Context,
-        swim: &mut Swim,
+        members: &mut Members,
         token: Token,
         outcome: LeaveOutcome,
     ) {
-        swim.leaving = true;
+        members.local.mark_leaving();
         self.update_snapshot(cx, |snapshot, now| snapshot.leave(now));
         self.finish_leave(cx, token, outcome);
     }

@@ -19,4 +19,4 @@ mod reap;
 pub(super) mod removal;
 mod status;
 mod stuck_leaving;
-mod tags;
+pub(crate) mod tags;

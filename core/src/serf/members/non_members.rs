@@ -14,12 +14,12 @@ use crate::config::Config;
 use crate::context::Context;
 use crate::interface::lamport::LamportTime;
 use crate::interface::time::Time;
+use crate::members::member::{Member, State};
+use crate::members::table::{Members, Name};
 use crate::serf::members::intent::{Intent, IntentKind, RecentIntents};
 use crate::serf::members::removal::Removal;
 use crate::serf::{Serf, user_message};
-use crate::swim::Swim;
-use crate::swim::table::member::{Member, State};
-use crate::swim::table::members::Name;
+use crate::transport::Transport;
 use crate::wire::serf_message::{Leave, Prune, PushPull};
 
 /// Limit of remembered pruned names, and of reaped ones; the oldest are evicted.
@@ -118,7 +118,8 @@ impl Serf {
     pub(crate) fn resend_prunes(
         &self,
         cx: &mut Context,
-        swim: &mut Swim,
+        members: &Members,
+        transport: &mut Transport,
         (peer, accepted): (SocketAddr, bool),
         state: &PushPull<'_>,
     ) {
@@ -129,7 +130,7 @@ impl Serf {
         let pruned = held.filter_map(|(node, ltime)| {
             // While SWIM remembers the member, the peer may consider it alive, and a Serf agent would hide it even if
             // it is.
-            let departed = swim.members.get(node).is_none();
+            let departed = members.get(node).is_none();
             let pruned = self.pruned(node).filter(|_| departed)?;
             // With the old time, members that have the prune do not forward it again.
             Some(Leave { ltime: pruned.max(ltime.next()), node, prune: true })
@@ -138,20 +139,20 @@ impl Serf {
         if reminders.is_empty() {
             return;
         }
-        let Some(peer) = (if accepted { sole_member_at(swim, peer.ip()) } else { Some(peer) }) else {
+        let Some(peer) = (if accepted { sole_member_at(members, peer.ip()) } else { Some(peer) }) else {
             return;
         };
         for leave in reminders {
-            swim.packets.send_direct(cx, peer, &user_message(|out| leave.encode(out)));
+            transport.packets.send_direct(cx, peer, &user_message(|out| leave.encode(out)));
         }
     }
 }
 
 /// The gossip address behind an accepted stream, whose source port differs: that of the only member on the host. If
 /// there are several, each gets the prunes when this node dials it.
-fn sole_member_at(swim: &Swim, ip: IpAddr) -> Option<SocketAddr> {
+fn sole_member_at(members: &Members, ip: IpAddr) -> Option<SocketAddr> {
     let here = |member: &&Member| member.state == State::Alive && member.addr().ip() == ip;
-    let mut there = swim.members.view().iter().filter(here);
+    let mut there = members.view().iter().filter(here);
     let sole = there.next()?;
     there.next().is_none().then(|| sole.addr())
 }

@@ -12,11 +12,16 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
+use crate::cluster::Cluster;
 use crate::context::timers::Key;
 use crate::context::{Context, reply};
+use crate::gossip::random::{Class, Waiter};
+use crate::gossip::retransmit_limit::decades;
 use crate::interface::command::{CommandError, QueryParams, RemovalReport, Reply, Token};
 use crate::interface::time::Time;
 use crate::interface::trace::Cause;
+use crate::members::member::{Member, State, Status};
+use crate::members::table::{Members, Name};
 use crate::serf::queries::expected_replies::QUERIES_SINCE;
 use crate::serf::queries::internal::CONFLICT_QUERY;
 use crate::serf::queries::open_queries::QueryPurpose;
@@ -24,10 +29,7 @@ use crate::serf::queries::send::retry_filter;
 use crate::serf::queries::tallies::RemovalTally;
 use crate::serf::{Serf, Wait, user_message};
 use crate::swim::Swim;
-use crate::swim::spreading::gossip::{Class, Waiter};
-use crate::swim::spreading::retransmit_limit::decades;
-use crate::swim::table::member::{Member, State, Status};
-use crate::swim::table::members::Name;
+use crate::swim::joining::push_pull::return_to;
 use crate::wire::serf_message::Leave;
 
 /// Limits of running removals, and of the commands that wait for one.
@@ -80,8 +82,8 @@ const fn is_live(member: &Member) -> bool {
 
 /// The members to query, in view order: those that are alive and support queries, limited to `open` unless it is empty.
 /// The removed member is excluded.
-fn queried<'s>(swim: &'s Swim, name: &'s str, open: &'s [String]) -> impl Iterator<Item = &'s Member> {
-    swim.members.view().iter().filter(move |member| {
+fn queried<'s>(members: &'s Members, name: &'s str, open: &'s [String]) -> impl Iterator<Item = &'s Member> {
+    members.view().iter().filter(move |member| {
         member.status == Status::Alive
             && member.identity.versions.delegate_cur >= QUERIES_SINCE
             && member.name() != name
@@ -94,28 +96,30 @@ impl Serf {
     pub(crate) fn force_leave(
         &mut self,
         cx: &mut Context,
+        cluster: &mut Cluster,
         swim: &mut Swim,
         token: Token,
         node: &str,
         prune: bool,
     ) {
-        let is_known = swim.members.view().get(node).is_some();
-        let waiter = (is_known && swim.others_alive())
+        let is_known = cluster.members.view().get(node).is_some();
+        let waiter = (is_known && cluster.members.others_alive())
             .then(|| self.wait(cx, Wait::Command { token, late: CommandError::RemovalTimedOut }));
-        self.broadcast_leave(cx, swim, node, prune, waiter);
+        self.broadcast_leave(cx, cluster, swim, node, prune, waiter);
         if !is_known {
             reply(cx, token, Err(CommandError::UnknownMember(node.into())));
         } else if waiter.is_none() {
             reply(cx, token, Ok(Reply::Done));
         }
         // With too many removals running, gossip and push/pull must suffice.
-        let _ = self.start_removal(cx, swim, node, prune, None);
+        let _ = self.start_removal(cx, &cluster.members, node, prune, None);
     }
 
     /// Removes a member, and replies with a report on whether all members agree.
     pub(crate) fn remove(
         &mut self,
         cx: &mut Context,
+        cluster: &mut Cluster,
         swim: &mut Swim,
         token: Token,
         node: &str,
@@ -124,11 +128,11 @@ impl Serf {
         if self.leaving.is_leaving() {
             return reply(cx, token, Err(CommandError::LeaveInProgress));
         }
-        if let Err(error) = self.start_removal(cx, swim, node, prune, Some(token)) {
+        if let Err(error) = self.start_removal(cx, &cluster.members, node, prune, Some(token)) {
             return reply(cx, token, Err(error));
         }
-        if swim.members.view().get(node).is_some() {
-            self.broadcast_leave(cx, swim, node, prune, None);
+        if cluster.members.view().get(node).is_some() {
+            self.broadcast_leave(cx, cluster, swim, node, prune, None);
         }
     }
 
@@ -137,31 +141,32 @@ impl Serf {
     fn broadcast_leave(
         &mut self,
         cx: &mut Context,
+        cluster: &mut Cluster,
         swim: &mut Swim,
         node: &str,
         prune: bool,
         waiter: Option<Waiter>,
     ) {
-        let prune_now = prune && swim.members.view().get(node).is_some_and(Member::has_departed);
+        let prune_now = prune && cluster.members.view().get(node).is_some_and(Member::has_departed);
         let leave = Leave { ltime: self.clocks.member.now(), node, prune: prune_now };
         self.clocks.member.increment();
-        self.on_leave_intent(cx, swim, &leave);
-        if prune && !prune_now && *node != *swim.me {
+        self.on_leave_intent(cx, cluster, swim, &leave);
+        if prune && !prune_now && *node != *cluster.members.local.name {
             self.record_prune(cx, node, leave.ltime);
         }
-        self.broadcast(cx, swim, Class::Intent, user_message(|out| leave.encode(out)), waiter);
+        self.broadcast(cx, cluster, swim, Class::Intent, user_message(|out| leave.encode(out)), waiter);
     }
 
     /// Starts a removal, or merges it with a running one of the same member.
     fn start_removal(
         &mut self,
         cx: &mut Context,
-        swim: &Swim,
+        members: &Members,
         node: &str,
         prune: bool,
         token: Option<Token>,
     ) -> Result<(), CommandError> {
-        let is_known = swim.members.view().get(node).is_some();
+        let is_known = members.view().get(node).is_some();
         let removals = &mut self.non_members().removals;
         let is_full = match removals.get(node) {
             Some(removal) => removal.waiting.len() >= WAITING_MAX,
@@ -178,12 +183,12 @@ impl Serf {
         waiting.extend(token);
         let is_sent = is_known || token.is_none();
         // Lets the intent spread before the first query.
-        let rounds = if is_sent { 2 + 2 * decades(swim.members.serf_len() + 1) } else { 0 };
+        let rounds = if is_sent { 2 + 2 * decades(members.serf_len() + 1) } else { 0 };
         let removal = Removal {
             prune: prune || pruned,
             waiting,
             is_sent,
-            objected: *node == *swim.me,
+            objected: *node == *members.local.name,
             next: Some(planned.min(cx.now + cx.config.gossip.interval.saturating_mul(rounds))),
             since,
             gap: RETRY_INTERVALS.0,
@@ -196,9 +201,9 @@ impl Serf {
 
     /// This node was pruned while alive. Tidings members retain it, but Serf agents erase it after a while and hide it
     /// for as long as it runs. So it queries them, and reintroduces itself.
-    pub(crate) fn reassert_membership(&mut self, cx: &mut Context, swim: &Swim) {
+    pub(crate) fn reassert_membership(&mut self, cx: &mut Context, members: &Members) {
         let removals = &mut self.non_members().removals;
-        if removals.contains_key(&*swim.me) || removals.len() >= REMOVALS_MAX {
+        if removals.contains_key(&*members.local.name) || removals.len() >= REMOVALS_MAX {
             return;
         }
         let leave = &cx.config.leave;
@@ -213,7 +218,7 @@ impl Serf {
             gap: RETRY_INTERVALS.0,
             open: Vec::new(),
         };
-        removals.insert(swim.me.clone(), removal);
+        removals.insert(members.local.name.clone(), removal);
         self.plan_removals(cx);
     }
 
@@ -230,12 +235,12 @@ impl Serf {
     }
 
     /// Sends the queries of all due removals.
-    pub(crate) fn on_removals(&mut self, cx: &mut Context, swim: &mut Swim) {
+    pub(crate) fn on_removals(&mut self, cx: &mut Context, cluster: &mut Cluster, swim: &mut Swim) {
         if self.leaving.is_leaving() {
             return self.drop_removals(cx);
         }
         while let Some(name) = self.next_removal().filter(|(at, _)| *at <= cx.now).map(|(_, name)| name) {
-            self.query_status(cx, swim, &name);
+            self.query_status(cx, cluster, swim, &name);
         }
         self.plan_removals(cx);
     }
@@ -265,19 +270,22 @@ impl Serf {
     }
 
     /// Queries the members for the status of `name`.
-    fn query_status(&mut self, cx: &mut Context, swim: &mut Swim, name: &Name) {
+    fn query_status(&mut self, cx: &mut Context, cluster: &mut Cluster, swim: &mut Swim, name: &Name) {
         let Some(removal) = self.non_members().removals.get_mut(name) else { return };
-        if *name == swim.me && removal.waiting.is_empty() && swim.all_have_registry() {
+        if *name == cluster.members.local.name
+            && removal.waiting.is_empty()
+            && cluster.members.all_have_registry()
+        {
             // So there are no Serf agents.
             self.non_members().removals.remove(name);
             return;
         }
         removal.next = None;
         let since = *removal.since.get_or_insert(cx.now);
-        let expected = queried(swim, name, &removal.open).count();
+        let expected = queried(&cluster.members, name, &removal.open).count();
         let tally = RemovalTally { name: name.clone(), expected, answers: BTreeMap::new() };
         if expected == 0 {
-            return self.on_removal_tally(cx, swim, tally);
+            return self.on_removal_tally(cx, cluster, swim, tally);
         }
         let params = QueryParams {
             name: CONFLICT_QUERY.into(),
@@ -285,7 +293,8 @@ impl Serf {
             nodes: removal.open.clone(),
             ..QueryParams::default()
         };
-        let Err(error) = self.send_query(cx, swim, &params, QueryPurpose::Tally(Box::new(tally)), None)
+        let Err(error) =
+            self.send_query(cx, cluster, swim, &params, QueryPurpose::Tally(Box::new(tally)), None)
         else {
             return;
         };
@@ -304,15 +313,21 @@ impl Serf {
     }
 
     /// Evaluates the responses to a removal's query: reports, retries or gives up.
-    pub(crate) fn on_removal_tally(&mut self, cx: &mut Context, swim: &mut Swim, tally: RemovalTally) {
+    pub(crate) fn on_removal_tally(
+        &mut self,
+        cx: &mut Context,
+        cluster: &mut Cluster,
+        swim: &mut Swim,
+        tally: RemovalTally,
+    ) {
         if self.leaving.is_leaving() {
             return self.drop_removals(cx);
         }
         let RemovalTally { name, mut answers, .. } = tally;
         let Some(mut removal) = self.non_members().removals.remove(&name) else { return };
-        let own = swim.members.view().get(&name);
-        if name != swim.me {
-            answers.insert(swim.me.clone(), own.map_or(Status::None, Member::status));
+        let own = cluster.members.view().get(&name);
+        if name != cluster.members.local.name {
+            answers.insert(cluster.members.local.name.clone(), own.map_or(Status::None, Member::status));
         }
         if own.is_none() && !removal.is_sent && answers.values().all(|status| *status == Status::None) {
             for token in removal.waiting {
@@ -323,7 +338,7 @@ impl Serf {
         // It may have departed since it objected.
         removal.objected &= own.is_some_and(is_live);
         let settled = |status: &Status| is_settled(*status, removal.objected, removal.prune);
-        let others: Vec<&Member> = queried(swim, &name, &removal.open).collect();
+        let others: Vec<&Member> = queried(&cluster.members, &name, &removal.open).collect();
         let silent = others.iter().map(|member| member.identity.name.clone());
         let silent: Vec<Name> = silent.filter(|member| !answers.contains_key(member)).collect();
         let differ: Vec<(Name, Status)> =
@@ -332,15 +347,15 @@ impl Serf {
 
         let since = removal.since.unwrap_or(cx.now);
         if is_over || cx.now >= since + REPORT_AFTER {
-            let report = report(swim, &name, &removal, (&differ, &silent));
+            let report = report(&cluster.members, &name, &removal, (&differ, &silent));
             for token in removal.waiting.drain(..) {
                 reply(cx, token, Ok(Reply::Removed(Box::new(report.clone()))));
             }
         }
         if !is_over && cx.now < since + GIVE_UP_AFTER {
-            self.resend_removal(cx, swim, &name, &removal, &differ);
+            self.resend_removal(cx, cluster, swim, &name, &removal, &differ);
             let open = differ.iter().map(|(member, _)| member).chain(&silent);
-            removal.open = retry_filter(open.filter(|member| swim.members.view().get(member).is_some()));
+            removal.open = retry_filter(open.filter(|member| cluster.members.view().get(member).is_some()));
             let next = cx.now + removal.gap;
             // The back-off must not delay the report.
             let end = since + REPORT_AFTER;
@@ -356,29 +371,32 @@ impl Serf {
     fn resend_removal(
         &mut self,
         cx: &mut Context,
+        cluster: &mut Cluster,
         swim: &mut Swim,
         name: &Name,
         removal: &Removal,
         differ: &[(Name, Status)],
     ) {
-        let addr = |swim: &Swim, name: &str| swim.members.get(name).map(Member::addr);
-        if *name == swim.me {
-            self.announce_join(cx, swim);
+        if *name == cluster.members.local.name {
+            self.announce_join(cx, cluster, swim);
             // A member that still lacks this node after a second query will not learn of it otherwise.
             let hidden = differ
                 .iter()
                 .filter(|(_, status)| *status == Status::None && removal.gap > RETRY_INTERVALS.0);
-            for to in hidden.filter_map(|(member, _)| addr(swim, member)).collect::<Vec<_>>() {
-                swim.return_to(cx, to);
+            for to in hidden
+                .filter_map(|(member, _)| cluster.members.get(member).map(Member::addr))
+                .collect::<Vec<_>>()
+            {
+                return_to(cx, &mut cluster.transport, to);
             }
             return;
         }
-        let there = swim.members.get(name).filter(|member| is_live(member)).map(Member::addr);
+        let there = cluster.members.get(name).filter(|member| is_live(member)).map(Member::addr);
         let mut leave = Leave { ltime: self.clocks.member.now(), node: name, prune: false };
         self.clocks.member.increment();
         if let Some(to) = there {
             // If the member is alive, it gossips a refutation.
-            swim.packets.send_direct(cx, to, &user_message(|out| leave.encode(out)));
+            cluster.transport.packets.send_direct(cx, to, &user_message(|out| leave.encode(out)));
         }
         if removal.objected {
             return;
@@ -386,34 +404,36 @@ impl Serf {
         let may_live = |status: &Status| matches!(status, Status::Alive | Status::Leaving);
         leave.prune = removal.prune && there.is_none() && !differ.iter().any(|(_, status)| may_live(status));
         // Raising the status time only here would make this node ignore another member's prune.
-        let status = swim.members.get(name).map(Member::status);
+        let status = cluster.members.get(name).map(Member::status);
         if leave.prune || !matches!(status, Some(Status::Leaving | Status::Left)) {
-            self.on_leave_intent(cx, swim, &leave);
+            self.on_leave_intent(cx, cluster, swim, &leave);
         }
         let bytes = user_message(|out| leave.encode(out));
-        let others =
-            differ.iter().filter(|(member, status)| *status != Status::Leaving && *member != swim.me);
-        let others: Vec<_> = others.filter_map(|(member, _)| addr(swim, member)).collect();
+        let others = differ
+            .iter()
+            .filter(|(member, status)| *status != Status::Leaving && *member != cluster.members.local.name);
+        let others: Vec<_> =
+            others.filter_map(|(member, _)| cluster.members.get(member).map(Member::addr)).collect();
         if others.len() > DIRECT_MAX {
-            return self.broadcast(cx, swim, Class::Intent, bytes, None);
+            return self.broadcast(cx, cluster, swim, Class::Intent, bytes, None);
         }
         for to in others {
-            swim.packets.send_direct(cx, to, &bytes);
+            cluster.transport.packets.send_direct(cx, to, &bytes);
         }
     }
 }
 
 fn report(
-    swim: &Swim,
+    members: &Members,
     name: &str,
     removal: &Removal,
     (differ, silent): (&[(Name, Status)], &[Name]),
 ) -> RemovalReport {
     let text = |name: &Name| String::from(&**name);
-    let queried = queried(swim, name, &[]).count();
+    let queried = queried(members, name, &[]).count();
     RemovalReport {
         node: name.into(),
-        status: swim.members.view().get(name).map_or(Status::None, Member::status),
+        status: members.view().get(name).map_or(Status::None, Member::status),
         objected: removal.objected,
         asked: queried,
         agree: queried.saturating_sub(differ.len() + silent.len()),

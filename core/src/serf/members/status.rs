@@ -5,17 +5,20 @@ use core::time::Duration;
 
 use smallvec::smallvec;
 
+use crate::cluster::Cluster;
 use crate::context::Context;
+use crate::context::notice::Notice;
 use crate::context::timers::Tick;
+use crate::gossip::random::Class;
 use crate::interface::event::{Event, MemberEvent, MemberEventKind};
 use crate::interface::lamport::LamportTime;
 use crate::interface::time::Time;
 use crate::interface::trace::Decision;
+use crate::members::member::{Member, State, Status};
+use crate::members::table::Members;
 use crate::serf::members::intent::{Intent, IntentKind};
 use crate::serf::{Serf, user_message};
-use crate::swim::spreading::gossip::Class;
-use crate::swim::table::member::{Member, State, Status};
-use crate::swim::{Notice, Swim};
+use crate::swim::Swim;
 use crate::wire::serf_message::{Join, Leave};
 
 /// A member that returns within this time after a failure counts as flapping.
@@ -26,11 +29,11 @@ impl Serf {
     pub(crate) fn on_alive(
         &mut self,
         cx: &mut Context,
-        swim: &mut Swim,
+        members: &mut Members,
         name: &str,
         departed_for: Option<Duration>,
     ) {
-        let Some(member) = noticed(swim, name) else { return };
+        let Some(member) = noticed(members, name) else { return };
         let (mut status, mut ltime) = (Status::Alive, member.status_ltime);
         let pruned = self.pruned(name);
         if let Some(pruned) = pruned {
@@ -48,7 +51,7 @@ impl Serf {
             cx.metrics.members_flapped += 1;
         }
         cx.metrics.members_joined += 1;
-        let member = self.set_status(cx, swim, &member, status, ltime);
+        let member = self.set_status(cx, members, &member, status, ltime);
         // A pruned member is back, or a peer has missed its departure.
         if status == Status::Leaving || pruned.is_some() {
             self.schedule_leave_check(cx, &member);
@@ -56,12 +59,18 @@ impl Serf {
         if departed_for.is_some() && bug!(cx, HidesReturns) {
             return;
         }
-        self.emit_member_event(cx, swim, MemberEventKind::Join, member);
+        self.emit_member_event(cx, members, MemberEventKind::Join, member);
     }
 
     /// SWIM reports that a member is dead or has left.
-    pub(crate) fn on_departed(&mut self, cx: &mut Context, swim: &mut Swim, name: &str) {
-        let Some(member) = noticed(swim, name) else { return };
+    pub(crate) fn on_departed(
+        &mut self,
+        cx: &mut Context,
+        cluster: &mut Cluster,
+        swim: &mut Swim,
+        name: &str,
+    ) {
+        let Some(member) = noticed(&cluster.members, name) else { return };
         let pruned = self.pruned(name).is_some();
         let (status, kind) = match member.status {
             Status::Leaving => (Status::Left, MemberEventKind::Leave),
@@ -73,39 +82,45 @@ impl Serf {
             MemberEventKind::Leave => cx.metrics.members_left += 1,
             _ => cx.metrics.members_failed += 1,
         }
-        let member = self.set_status(cx, swim, &member, status, member.status_ltime);
-        self.emit_member_event(cx, swim, kind, member.clone());
-        self.stop_expecting(cx, swim, name);
+        let member = self.set_status(cx, &mut cluster.members, &member, status, member.status_ltime);
+        self.emit_member_event(cx, &cluster.members, kind, member.clone());
+        self.stop_expecting(cx, cluster, swim, name);
         if pruned {
-            self.erase(cx, swim, &member);
+            self.erase(cx, &mut cluster.members, &member);
         }
     }
 
     /// A member's tags or address changed.
-    pub(crate) fn on_updated(&mut self, cx: &mut Context, swim: &mut Swim, name: &str) {
-        let Some(member) = known(swim, name) else { return };
+    pub(crate) fn on_updated(&mut self, cx: &mut Context, members: &Members, name: &str) {
+        let Some(member) = known(members, name) else { return };
         cx.metrics.members_updated += 1;
-        self.emit_member_event(cx, swim, MemberEventKind::Update, member);
+        self.emit_member_event(cx, members, MemberEventKind::Update, member);
     }
 
     /// Handles a leave intent. Returns whether to forward it.
-    pub(crate) fn on_leave_intent(&mut self, cx: &mut Context, swim: &mut Swim, leave: &Leave<'_>) -> bool {
+    pub(crate) fn on_leave_intent(
+        &mut self,
+        cx: &mut Context,
+        cluster: &mut Cluster,
+        swim: &mut Swim,
+        leave: &Leave<'_>,
+    ) -> bool {
         if !cx.witness(&mut self.clocks.member, leave.ltime) {
             return false;
         }
-        let Some(member) = known(swim, leave.node) else {
+        let Some(member) = known(&cluster.members, leave.node) else {
             if leave.prune || self.pruned(leave.node).is_some() {
                 return self.record_prune(cx, leave.node, leave.ltime);
             }
             return self.buffer_intent(cx, leave.node, IntentKind::Leave, leave.ltime);
         };
-        if *leave.node == *swim.me && !self.leaving.is_leaving() {
+        if *leave.node == *cluster.members.local.name && !self.leaving.is_leaving() {
             // Unlike Serf, also refute at the same time as this node's last intent: a member that missed that intent
             // accepts the leave, and a prune makes it erase a live node.
             if leave.ltime >= member.status_ltime {
-                self.announce_join(cx, swim);
+                self.announce_join(cx, cluster, swim);
                 if leave.prune {
-                    self.reassert_membership(cx, swim);
+                    self.reassert_membership(cx, &cluster.members);
                 }
             }
             return false;
@@ -118,22 +133,22 @@ impl Serf {
         }
         match member.status {
             Status::Alive => {
-                let member = self.set_status(cx, swim, &member, Status::Leaving, leave.ltime);
+                let member = self.set_status(cx, &mut cluster.members, &member, Status::Leaving, leave.ltime);
                 self.schedule_leave_check(cx, &member);
             }
             Status::Failed => {
                 cx.metrics.members_left += 1;
-                let member = self.set_status(cx, swim, &member, Status::Left, leave.ltime);
-                self.emit_member_event(cx, swim, MemberEventKind::Leave, member.clone());
+                let member = self.set_status(cx, &mut cluster.members, &member, Status::Left, leave.ltime);
+                self.emit_member_event(cx, &cluster.members, MemberEventKind::Leave, member.clone());
                 if leave.prune {
-                    self.erase(cx, swim, &member);
+                    self.erase(cx, &mut cluster.members, &member);
                 }
             }
             Status::None | Status::Leaving | Status::Left => {
-                let member = self.set_status(cx, swim, &member, member.status, leave.ltime);
+                let member = self.set_status(cx, &mut cluster.members, &member, member.status, leave.ltime);
                 // A member that may be alive is erased only after it departs: it may be leaving, or refute.
                 if leave.prune && member.status == Status::Left {
-                    self.erase(cx, swim, &member);
+                    self.erase(cx, &mut cluster.members, &member);
                 }
             }
         }
@@ -141,11 +156,16 @@ impl Serf {
     }
 
     /// Handles a join intent. Returns whether to forward it.
-    pub(crate) fn on_join_intent(&mut self, cx: &mut Context, swim: &mut Swim, join: &Join<'_>) -> bool {
+    pub(crate) fn on_join_intent(
+        &mut self,
+        cx: &mut Context,
+        members: &mut Members,
+        join: &Join<'_>,
+    ) -> bool {
         if !cx.witness(&mut self.clocks.member, join.ltime) {
             return false;
         }
-        let Some(member) = known(swim, join.node) else {
+        let Some(member) = known(members, join.node) else {
             if self.pruned(join.node).is_some_and(|pruned| join.ltime <= pruned) {
                 return false;
             }
@@ -159,7 +179,7 @@ impl Serf {
         self.forget_prune(join.node, join.ltime);
         self.on_objection(cx, join.node);
         let status = if member.status == Status::Leaving { Status::Alive } else { member.status };
-        self.set_status(cx, swim, &member, status, join.ltime);
+        self.set_status(cx, members, &member, status, join.ltime);
         true
     }
 
@@ -169,52 +189,52 @@ impl Serf {
     }
 
     /// Gossips this node's join intent: after a join, and to refute a leave intent.
-    pub(crate) fn announce_join(&mut self, cx: &mut Context, swim: &mut Swim) {
-        let me = swim.me.clone();
+    pub(crate) fn announce_join(&mut self, cx: &mut Context, cluster: &mut Cluster, swim: &mut Swim) {
+        let me = cluster.members.local.name.clone();
         let join = Join { ltime: self.clocks.member.now(), node: &me };
-        self.on_join_intent(cx, swim, &join);
-        self.broadcast(cx, swim, Class::Intent, user_message(|out| join.encode(out)), None);
+        self.on_join_intent(cx, &mut cluster.members, &join);
+        self.broadcast(cx, cluster, swim, Class::Intent, user_message(|out| join.encode(out)), None);
     }
 
     /// Forgets a member for good.
-    pub(crate) fn erase(&mut self, cx: &mut Context, swim: &mut Swim, member: &Member) {
+    pub(crate) fn erase(&mut self, cx: &mut Context, members: &mut Members, member: &Member) {
         let name = member.identity.name.clone();
-        if *name == *swim.me {
+        if *name == *members.local.name {
             return;
         }
         cx.metrics.members_reaped += 1;
         if member.status != Status::Left {
-            swim.notices.push(Notice::Left(name.clone()));
+            cx.notices.push(Notice::Left(name.clone()));
         }
-        swim.notices.push(Notice::Erased(name.clone()));
+        cx.notices.push(Notice::Erased(name.clone()));
         if member.state == State::Forgotten {
             self.trace_status(cx, member, Status::None, member.status_ltime);
-            swim.members.remove(&name);
+            members.remove(&name);
             cx.trace(|| Decision::Forgotten { member: name.clone() });
         } else {
-            self.set_status(cx, swim, member, Status::None, LamportTime(0));
+            self.set_status(cx, members, member, Status::None, LamportTime(0));
         }
         if let Some(coordinates) = &mut self.coordinates {
             coordinates.forget(&name);
         }
-        self.emit_member_event(cx, swim, MemberEventKind::Reap, member.clone());
+        self.emit_member_event(cx, members, MemberEventKind::Reap, member.clone());
     }
 
     /// Writes a member's status; the only place where it changes.
     pub(crate) fn set_status(
         &mut self,
         cx: &mut Context,
-        swim: &mut Swim,
+        members: &mut Members,
         member: &Member,
         status: Status,
         ltime: LamportTime,
     ) -> Member {
         self.trace_status(cx, member, status, ltime);
         if status == Status::Left && member.status != Status::Left {
-            swim.notices.push(Notice::Left(member.identity.name.clone()));
+            cx.notices.push(Notice::Left(member.identity.name.clone()));
         }
         let member = Member { status, status_ltime: ltime, ..member.clone() };
-        swim.members.put(member.clone());
+        members.put(member.clone());
         member
     }
 
@@ -226,8 +246,14 @@ impl Serf {
     }
 
     /// Records a member event in the snapshot, and delivers it.
-    fn emit_member_event(&mut self, cx: &mut Context, swim: &Swim, kind: MemberEventKind, member: Member) {
-        self.snapshot_member(cx, swim, kind, &member);
+    fn emit_member_event(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        kind: MemberEventKind,
+        member: Member,
+    ) {
+        self.snapshot_member(cx, members, kind, &member);
         self.deliver_member_event(cx, kind, member);
     }
 
@@ -250,13 +276,13 @@ impl Serf {
 }
 
 /// The member that a notice of SWIM is about.
-fn noticed(swim: &Swim, name: &str) -> Option<Member> {
-    let member = swim.members.get(name).cloned();
+fn noticed(members: &Members, name: &str) -> Option<Member> {
+    let member = members.get(name).cloned();
     debug_assert!(member.is_some(), "{name} was forgotten before its notice was delivered");
     member
 }
 
 /// A member the Serf layer knows.
-fn known(swim: &Swim, name: &str) -> Option<Member> {
-    swim.members.get(name).filter(|member| member.status != Status::None).cloned()
+fn known(members: &Members, name: &str) -> Option<Member> {
+    members.get(name).filter(|member| member.status != Status::None).cloned()
 }

@@ -8,9 +8,10 @@
 use crate::context::Context;
 use crate::context::timers::Key;
 use crate::interface::lamport::LamportTime;
+use crate::members::member::{Member, State, Status};
+use crate::members::table::Members;
 use crate::serf::{Serf, user_message};
-use crate::swim::Swim;
-use crate::swim::table::member::{Member, State, Status};
+use crate::transport::Transport;
 use crate::wire::serf_message::Leave;
 
 impl Serf {
@@ -25,21 +26,27 @@ impl Serf {
     }
 
     /// Resends the leave intent to a member that should have departed by now.
-    pub(crate) fn on_stuck_leaving(&mut self, cx: &mut Context, swim: &mut Swim, name: &str) {
+    pub(crate) fn on_stuck_leaving(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        transport: &mut Transport,
+        name: &str,
+    ) {
         let doubtful = |member: &&Member| match member.status {
             Status::Leaving => true,
             // It was pruned, and so far only other members report it alive.
             Status::Alive => self.pruned(name).is_some(),
             Status::None | Status::Left | Status::Failed => false,
         };
-        let Some(member) = swim.members.get(name).filter(doubtful).cloned() else { return };
-        if !matches!(member.state, State::Alive | State::Suspect) || *name == *swim.me {
+        let Some(member) = members.get(name).filter(doubtful).cloned() else { return };
+        if !matches!(member.state, State::Alive | State::Suspect) || *name == *members.local.name {
             return;
         }
         let newer = LamportTime(member.status_ltime.0.saturating_add(1));
         let leave = Leave { ltime: self.clocks.member.now().max(newer), node: name, prune: false };
         let bytes = user_message(|out| leave.encode(out));
-        swim.packets.send_direct(cx, member.addr(), &bytes);
+        transport.packets.send_direct(cx, member.addr(), &bytes);
         self.schedule_leave_check(cx, &member);
     }
 }

@@ -4,14 +4,15 @@
 //! The message is an ack whose ID has [`DECLINED`] set. Releases that do not know it find no such query, and drop it
 //! silently; a flag would make them count an ack. Serf agents would log a warning, so they are never sent one.
 
+use crate::cluster::Cluster;
 use crate::context::Context;
 use crate::interface::command::{CommandError, Reply};
 use crate::interface::event::QueryId;
+use crate::members::member::Member;
 use crate::serf::Serf;
 use crate::serf::queries::open_queries::ReturnAddress;
 use crate::serf::queries::tidings_only::emulates_serf;
 use crate::swim::Swim;
-use crate::swim::table::member::Member;
 use crate::wire::serf_message::QueryResponse;
 
 /// The IDs of queries have 31 bits.
@@ -27,6 +28,7 @@ impl Serf {
     pub(crate) fn decline(
         &mut self,
         cx: &mut Context,
+        cluster: &mut Cluster,
         swim: &mut Swim,
         id: QueryId,
     ) -> Result<Reply, CommandError> {
@@ -37,18 +39,25 @@ impl Serf {
         }
         let back = ReturnAddress { id: QueryId { id: id.id | DECLINED, ..id }, ..pending.back.clone() };
         let is_tidings = |member: &Member| member.identity.on_rings() || member.identity.keeps_registry();
-        let is_understood = back.to == swim.addr || swim.members.get(&back.node).is_some_and(is_tidings);
+        let is_understood =
+            back.to == cluster.members.local.addr || cluster.members.get(&back.node).is_some_and(is_tidings);
         if is_understood && !emulates_serf(&cx.config) {
-            self.send_response(cx, swim, &back, None)?;
+            self.send_response(cx, cluster, swim, &back, None)?;
         }
         Ok(Reply::Done)
     }
 
     /// A member has declined a query of this node.
-    pub(super) fn on_decline(&mut self, cx: &mut Context, swim: &mut Swim, decline: &QueryResponse<'_>) {
+    pub(super) fn on_decline(
+        &mut self,
+        cx: &mut Context,
+        cluster: &mut Cluster,
+        swim: &mut Swim,
+        decline: &QueryResponse<'_>,
+    ) {
         let id = QueryId { ltime: decline.ltime, id: decline.id & !DECLINED };
         if self.open.get_mut(&id).is_some_and(|open| open.awaited.on_reply(decline.from, false)) {
-            self.on_query_over(cx, swim, id);
+            self.on_query_over(cx, cluster, swim, id);
         }
     }
 }

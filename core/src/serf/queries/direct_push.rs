@@ -13,11 +13,11 @@ use bytes::Bytes;
 
 use crate::context::Context;
 use crate::interface::event::QueryId;
+use crate::members::member::{Member, Status};
+use crate::members::table::{Members, Name};
 use crate::serf::Serf;
 use crate::serf::queries::transfer::Transfer;
-use crate::swim::Swim;
-use crate::swim::table::member::{Member, Status};
-use crate::swim::table::members::Name;
+use crate::transport::Transport;
 use crate::wire::frame;
 use crate::wire::message::PushNode;
 use crate::wire::serf_message::{self as serf, Filter, SerfType, encode_push_pull};
@@ -34,15 +34,18 @@ impl Serf {
     pub(crate) fn push_to_unreached(
         &mut self,
         cx: &mut Context,
-        swim: &mut Swim,
+        members: &Members,
+        transport: &mut Transport,
         offer: QueryId,
         body: &[u8],
     ) {
         let Some(answered) = self.open.get(&offer).map(|open| &open.responses) else { return };
         let lack = |member: &&Member| {
-            member.status == Status::Alive && *member.name() != *swim.me && !answered.contains(member.name())
+            member.status == Status::Alive
+                && *member.name() != *members.local.name
+                && !answered.contains(member.name())
         };
-        let others = swim.members.trie().iter().filter(lack);
+        let others = members.trie().iter().filter(lack);
         let others: Vec<Name> = others.map(|member| member.identity.name.clone()).collect();
         let Some((&kind, message)) = body.split_first() else { return };
         let mut frame = Vec::with_capacity(body.len() + 64);
@@ -77,7 +80,7 @@ impl Serf {
         let frame = Bytes::from(frame);
         for to in others {
             let copy = Transfer::new(to, frame.clone(), until);
-            self.transfer(cx, swim, Transfer { offer: Some(offer), query, ..copy });
+            self.transfer(cx, members, transport, Transfer { offer: Some(offer), query, ..copy });
         }
     }
 }

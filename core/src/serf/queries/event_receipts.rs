@@ -12,21 +12,22 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
+use crate::cluster::Cluster;
 use crate::context::timers::Key;
 use crate::context::{Context, reply};
+use crate::gossip::random::Waiter;
+use crate::gossip::retransmit_limit::decades;
 use crate::interface::command::{EventReceipts, QueryParams, Reply, Token};
 use crate::interface::lamport::LamportTime;
 use crate::interface::time::Time;
+use crate::members::member::Status;
+use crate::members::table::{Members, Name};
 use crate::serf::events::delivered::{EventId, fingerprint};
 use crate::serf::queries::open_queries::{PING_QUERY, QueryPurpose, ReturnAddress};
 use crate::serf::queries::send::retry_filter;
 use crate::serf::queries::tidings_only;
 use crate::serf::{Serf, Wait};
 use crate::swim::Swim;
-use crate::swim::spreading::gossip::Waiter;
-use crate::swim::spreading::retransmit_limit::decades;
-use crate::swim::table::member::Status;
-use crate::swim::table::members::Name;
 
 pub(crate) const QUERY: &str = "_serf_tidings-heard";
 
@@ -74,9 +75,9 @@ impl ReceiptTally {
         }
     }
 
-    fn report(&self, swim: &Swim) -> EventReceipts {
+    fn report(&self, members: &Members) -> EventReceipts {
         let mut report = EventReceipts { ltime: self.event.0, ..EventReceipts::default() };
-        for name in alive(swim) {
+        for name in alive(members) {
             match self.answers.get(name) {
                 Some(&HAS) => report.have += 1,
                 Some(&NOT_YET) => report.lack.push(name.clone()),
@@ -94,8 +95,8 @@ impl ReceiptTally {
     }
 }
 
-fn alive(swim: &Swim) -> impl Iterator<Item = &Name> {
-    let alive = swim.members.trie().iter().filter(|member| member.status == Status::Alive);
+fn alive(members: &Members) -> impl Iterator<Item = &Name> {
+    let alive = members.trie().iter().filter(|member| member.status == Status::Alive);
     alive.map(|member| &member.identity.name)
 }
 
@@ -104,12 +105,13 @@ impl Serf {
     pub(crate) fn send_tracked_event(
         &mut self,
         cx: &mut Context,
+        cluster: &mut Cluster,
         swim: &mut Swim,
         token: Token,
         (name, payload, coalesce): (&str, &Bytes, bool),
         within: Duration,
     ) {
-        let ltime = match self.issue_event(cx, swim, name, payload, coalesce) {
+        let ltime = match self.issue_event(cx, cluster, swim, name, payload, coalesce) {
             Ok(ltime) => ltime,
             Err(error) => return reply(cx, token, Err(error)),
         };
@@ -119,7 +121,7 @@ impl Serf {
             token,
             event: (ltime, fingerprint(name, payload)),
             deadline: cx.now + if within.is_zero() { DEFAULT_TIMEOUT } else { within },
-            gap: cx.config.gossip.interval * SPREAD * decades(swim.members.with_status(Status::Alive) + 1),
+            gap: cx.config.gossip.interval * SPREAD * decades(cluster.members.with_status(Status::Alive) + 1),
             pings: false,
             awaited: BTreeSet::new(),
             answers: BTreeMap::new(),
@@ -132,13 +134,15 @@ impl Serf {
     pub(crate) fn request_receipts(
         &mut self,
         cx: &mut Context,
+        cluster: &mut Cluster,
         swim: &mut Swim,
         waiter: Waiter,
         mut tally: Box<ReceiptTally>,
     ) {
-        let awaited: BTreeSet<Name> = alive(swim).filter(|name| tally.awaits(name)).cloned().collect();
+        let awaited: BTreeSet<Name> =
+            alive(&cluster.members).filter(|name| tally.awaits(name)).cloned().collect();
         if cx.now >= tally.deadline || awaited.is_empty() {
-            return reply(cx, tally.token, Ok(Reply::Heard(Box::new(tally.report(swim)))));
+            return reply(cx, tally.token, Ok(Reply::Heard(Box::new(tally.report(&cluster.members)))));
         }
         tally.awaited = awaited;
         let gap = tally.gap;
@@ -158,14 +162,14 @@ impl Serf {
         cx.timers.set(Key::Wait(waiter), (cx.now + gap).min(tally.deadline));
         self.waits.insert(waiter, Wait::Receipts(tally));
         // If this fails, as with too many open queries, the next round retries.
-        let _ = self.send_query(cx, swim, &params, QueryPurpose::Receipts(waiter), None);
+        let _ = self.send_query(cx, cluster, swim, &params, QueryPurpose::Receipts(waiter), None);
     }
 
     /// A member has answered, or acknowledged a ping (`None`).
     pub(crate) fn on_receipt(
         &mut self,
         cx: &mut Context,
-        swim: &Swim,
+        members: &Members,
         waiter: Waiter,
         from: &Name,
         payload: Option<&[u8]>,
@@ -186,7 +190,7 @@ impl Serf {
             tally.awaited.remove(from);
         }
         if tally.awaited.is_empty() {
-            reply(cx, tally.token, Ok(Reply::Heard(Box::new(tally.report(swim)))));
+            reply(cx, tally.token, Ok(Reply::Heard(Box::new(tally.report(members)))));
             cx.timers.cancel(&Key::Wait(waiter));
             self.waits.remove(&waiter);
         }
@@ -196,6 +200,7 @@ impl Serf {
     pub(crate) fn answer_receipt_query(
         &mut self,
         cx: &mut Context,
+        cluster: &mut Cluster,
         swim: &mut Swim,
         back: &ReturnAddress,
         payload: &[u8],
@@ -210,6 +215,6 @@ impl Serf {
         } else {
             NOT_YET
         };
-        let _ = self.send_response(cx, swim, back, Some(&[answer]));
+        let _ = self.send_response(cx, cluster, swim, back, Some(&[answer]));
     }
 }

@@ -7,9 +7,11 @@ use core::cmp::Reverse;
 
 use bytes::Bytes;
 
+use crate::cluster::Cluster;
 use crate::context::timers::Key;
 use crate::context::trouble_log::{self, ProbeOutcome};
 use crate::context::{Context, reply};
+use crate::gossip::retransmit_limit::decades;
 use crate::interface::command::{QueryParams, Reply, Token};
 use crate::interface::error::Refusal;
 use crate::interface::evidence::{
@@ -17,15 +19,15 @@ use crate::interface::evidence::{
 };
 use crate::interface::holdings::ResourceUsage;
 use crate::interface::time::Time;
+use crate::members::member::{Member, Status};
+use crate::members::table::{Members, Name};
 use crate::serf::Serf;
 use crate::serf::queries::open_queries::{PendingQuery, QueryPurpose, ReturnAddress};
 use crate::serf::queries::tallies::Tally;
 use crate::serf::queries::tidings_only;
 use crate::swim::Swim;
 use crate::swim::detection::diagnostic_probe::{DiagnosticProbe, ROUNDS};
-use crate::swim::spreading::retransmit_limit::decades;
-use crate::swim::table::member::{Member, Status};
-use crate::swim::table::members::Name;
+use crate::transport::Transport;
 
 pub(crate) const QUERY: &str = "_serf_tidings-evidence";
 
@@ -53,7 +55,7 @@ struct EvidenceTally {
 }
 
 impl Tally for EvidenceTally {
-    fn count(&mut self, now: Time, _: &Swim, from: &Name, payload: &[u8]) -> bool {
+    fn count(&mut self, now: Time, _: &Members, from: &Name, payload: &[u8]) -> bool {
         if let Ok(report) = MemberReport::decode(payload)
             && self.reporters.len() < REPORTERS_MAX
         {
@@ -62,17 +64,17 @@ impl Tally for EvidenceTally {
         self.reporters.len() >= self.expected
     }
 
-    fn finish(self: Box<Self>, _: &mut Serf, cx: &mut Context, swim: &mut Swim) {
+    fn finish(self: Box<Self>, _: &mut Serf, cx: &mut Context, cluster: &mut Cluster, _: &mut Swim) {
         let known = |member: &Member| KnownMember {
             name: member.name().into(),
             addr: member.addr(),
             status: member.status,
             testifies: member.identity.keeps_registry(),
         };
-        let mut members: Vec<KnownMember> = swim.members.view().iter().map(known).collect();
+        let mut members: Vec<KnownMember> = cluster.members.view().iter().map(known).collect();
         members.sort_unstable_by(|a, b| a.name.cmp(&b.name));
         let evidence = Evidence {
-            asker: String::from(&*swim.me),
+            asker: String::from(&*cluster.members.local.name),
             patience: cx.config.probe.timeout,
             members,
             witnesses: self.reporters,
@@ -83,8 +85,8 @@ impl Tally for EvidenceTally {
 
 impl Serf {
     /// Queries all members for their reports.
-    pub(crate) fn examine(&mut self, cx: &mut Context, swim: &mut Swim, token: Token) {
-        let expected = swim.members.with_status(Status::Alive);
+    pub(crate) fn examine(&mut self, cx: &mut Context, cluster: &mut Cluster, swim: &mut Swim, token: Token) {
+        let expected = cluster.members.with_status(Status::Alive);
         // The query spreads, then members probe each other for one and a half time-outs, and respond.
         let spread = cx.config.gossip.interval * 5 * decades(expected + 1).max(1);
         let params = QueryParams {
@@ -93,15 +95,24 @@ impl Serf {
             ..tidings_only::params(QUERY, Bytes::new())
         };
         let tally = EvidenceTally { token, expected, reporters: Vec::new() };
-        if let Err(error) = self.send_query(cx, swim, &params, QueryPurpose::Tally(Box::new(tally)), None) {
+        if let Err(error) =
+            self.send_query(cx, cluster, swim, &params, QueryPurpose::Tally(Box::new(tally)), None)
+        {
             reply(cx, token, Err(error));
         }
     }
 
     /// Handles an evidence query. The response waits for a diagnostic probe.
-    pub(crate) fn answer_evidence(&mut self, cx: &mut Context, swim: &mut Swim, back: &ReturnAddress) {
+    pub(crate) fn answer_evidence(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        transport: &mut Transport,
+        swim: &mut Swim,
+        back: &ReturnAddress,
+    ) {
         let deadline = cx.now + cx.config.probe.timeout * 4;
-        if !self.has_room(cx, deadline) || !swim.start_diagnostic_probe(cx, back.id) {
+        if !self.has_room(cx, deadline) || !swim.start_diagnostic_probe(cx, members, transport, back.id) {
             return cx.refuse(back.to, Refusal::Full("the table of queries to answer"));
         }
         self.pending.insert(back.id, PendingQuery { back: back.clone(), deadline, responded: false });
@@ -112,25 +123,28 @@ impl Serf {
     pub(crate) fn answer_evidence_queries(
         &mut self,
         cx: &mut Context,
+        cluster: &mut Cluster,
         swim: &mut Swim,
         probe: &DiagnosticProbe,
         catalog: CatalogReport,
     ) {
-        let member_report = self.member_report(cx, swim, probe, catalog);
+        let member_report = self.member_report(cx, cluster, swim, probe, catalog);
         // A larger response needs TCP, which may be broken.
         let limit = cx.config.queries.response_size_limit.min(ANSWER_MAX);
         for id in &probe.waiting {
             let Some(PendingQuery { back, .. }) = self.pending.get(id) else { continue };
-            let taken = back.response_overhead(&swim.me, limit) + RELAY_OVERHEAD + back.node.len();
+            let taken =
+                back.response_overhead(&cluster.members.local.name, limit) + RELAY_OVERHEAD + back.node.len();
             let payload = member_report.clone().encode_within(limit.saturating_sub(taken));
             // An expired query gets no response.
-            let _ = self.respond(cx, swim, *id, &payload);
+            let _ = self.respond(cx, cluster, swim, *id, &payload);
         }
     }
 
     fn member_report(
         &self,
         cx: &Context,
+        cluster: &Cluster,
         swim: &Swim,
         probe: &DiagnosticProbe,
         catalog: CatalogReport,
@@ -145,16 +159,16 @@ impl Serf {
         let mut all: Vec<Refused> = cx.trouble_log.refused_senders().iter().map(refused).collect();
         all.sort_by_key(|refused| Reverse(refused.count));
         all.truncate(REFUSED_MAX);
-        let mut keys: Vec<u32> = swim.packets.keyring().keys().map(short_hash).collect();
+        let mut keys: Vec<u32> = cluster.transport.packets.keyring().keys().map(short_hash).collect();
         keys.truncate(KEYS_MAX);
         MemberReport {
-            health: swim.awareness.score(),
+            health: swim.health_score(),
             health_max: cx.config.awareness.max.saturating_sub(1),
             stalled: stalls.longest,
             stalls: stalls.count,
             clock: probe.time_of_day(cx.now),
             keys,
-            full: self.nearly_full(cx, swim),
+            full: self.nearly_full(cx, cluster, swim),
             refused: all,
             peers: peers(cx, probe),
             left_out: 0,
@@ -164,12 +178,12 @@ impl Serf {
     }
 
     /// Queues and tables that are close to their limit.
-    fn nearly_full(&self, cx: &Context, swim: &Swim) -> Vec<FullResource> {
+    fn nearly_full(&self, cx: &Context, cluster: &Cluster, swim: &Swim) -> Vec<FullResource> {
         let warning = cx.config.queues.depth_warning;
         let is_long = |it: &ResourceUsage| WATCHED.contains(&it.what) && it.held >= warning;
         // Those of the Serf layer are full by design, but for two.
         let own = self.holdings(&cx.config).into_iter().filter(|it| it.what.starts_with("queries "));
-        let all = swim.holdings(&cx.config).into_iter().chain(own);
+        let all = swim.holdings(cluster, &cx.config).into_iter().chain(own);
         let full = all.filter(|it| it.held * 5 >= it.most.max(1) * 4 || is_long(it));
         let describe = |it: ResourceUsage| FullResource {
             what: it.what.into(),

@@ -8,11 +8,10 @@ use alloc::vec::Vec;
 use regex::bytes::Regex;
 
 use crate::interface::command::QueryParams;
+use crate::members::member::{Member, Status};
+use crate::members::table::{Members, Name};
 use crate::serf::queries::filter;
 use crate::serf::queries::open_queries::PING_QUERY;
-use crate::swim::Swim;
-use crate::swim::table::member::{Member, Status};
-use crate::swim::table::members::Name;
 
 /// Serf protocol from which queries exist.
 pub(crate) const QUERIES_SINCE: u8 = 4;
@@ -32,8 +31,8 @@ pub(crate) struct ExpectedReplies(BTreeMap<Name, Due>);
 
 impl ExpectedReplies {
     /// Expects replies from the known members that pass the query's filters.
-    pub(crate) fn new<'a>(swim: &Swim, params: &'a QueryParams) -> Self {
-        if swim.members.serf_len() > MEMBERS_MAX {
+    pub(crate) fn new<'a>(members: &Members, params: &'a QueryParams) -> Self {
+        if members.serf_len() > MEMBERS_MAX {
             return Self::default();
         }
         // A ping gets only an ack.
@@ -53,7 +52,7 @@ impl ExpectedReplies {
                     expressions.iter().all(|(tag, expression)| expression.is_match(value(tag)))
                 })
         };
-        let addressed = swim.members.trie().iter().filter(addressed);
+        let addressed = members.trie().iter().filter(addressed);
         ExpectedReplies(addressed.map(|member| (member.identity.name.clone(), due)).collect())
     }
 

@@ -8,8 +8,8 @@ use alloc::string::String;
 use regex::bytes::{Regex, RegexBuilder};
 
 use crate::interface::error::Malformed;
+use crate::members::tags::Tags;
 use crate::serf::queries::re2;
-use crate::swim::table::tags::Tags;
 use crate::wire::serf_message::Filter;
 
 /// Size limit of a compiled expression. Expressions come from peers: matching always takes linear time, and this bounds

@@ -12,6 +12,7 @@ use core::net::SocketAddr;
 
 use bytes::Bytes;
 
+use crate::cluster::Cluster;
 use crate::context::timers::Key;
 use crate::context::{Context, reply};
 use crate::interface::command::{KeyCommand, QueryParams, Token};
@@ -19,13 +20,13 @@ use crate::interface::error::Refusal;
 use crate::interface::input::{PersistId, WriteId};
 use crate::interface::output::{Output, Persist};
 use crate::interface::trace::Decision;
+use crate::members::member::{Member, Status};
 use crate::serf::Serf;
 use crate::serf::queries::keys::{KeyListing, KeyTally, NoKeyring};
 use crate::serf::queries::open_queries::{INTERNAL_PREFIX, PING_QUERY, QueryPurpose, ReturnAddress};
 use crate::serf::queries::tallies::{KeyVote, NameVote};
 use crate::serf::queries::{event_receipts, evidence, large_messages};
 use crate::swim::Swim;
-use crate::swim::table::member::{Member, Status};
 use crate::wire::serf_message::{self as serf, Pairs};
 
 pub(crate) const CONFLICT_QUERY: &str = "_serf_conflict";
@@ -54,23 +55,26 @@ pub(crate) struct KeyringWrites {
 
 impl Serf {
     /// Starts a vote, because another node claims this node's name.
-    pub(crate) fn on_own_name_claimed(&mut self, cx: &mut Context, swim: &mut Swim) {
-        if !cx.config.members.resolve_conflicts || swim.name_vote_running {
+    pub(crate) fn on_own_name_claimed(&mut self, cx: &mut Context, cluster: &mut Cluster, swim: &mut Swim) {
+        if !cx.config.members.resolve_conflicts || cluster.members.local.is_name_vote_running() {
             return;
         }
         let params = QueryParams {
             name: CONFLICT_QUERY.into(),
-            payload: Bytes::copy_from_slice(swim.me.as_bytes()),
+            payload: Bytes::copy_from_slice(cluster.members.local.name.as_bytes()),
             ..QueryParams::default()
         };
         let vote = Box::<NameVote>::default();
-        swim.name_vote_running = self.send_query(cx, swim, &params, QueryPurpose::Tally(vote), None).is_ok();
+        if self.send_query(cx, cluster, swim, &params, QueryPurpose::Tally(vote), None).is_ok() {
+            cluster.members.local.begin_name_vote();
+        }
     }
 
     /// The application changes or lists the keys of the whole cluster.
     pub(crate) fn command_keys(
         &mut self,
         cx: &mut Context,
+        cluster: &mut Cluster,
         swim: &mut Swim,
         token: Token,
         command: &KeyCommand,
@@ -84,8 +88,10 @@ impl Serf {
         let mut payload = Vec::new();
         serf::KeyRequest { key }.encode(&mut payload);
         let params = QueryParams { name: name.into(), payload: payload.into(), ..QueryParams::default() };
-        let vote = KeyVote { token, tally: KeyTally::new(swim.members.with_status(Status::Alive)) };
-        if let Err(error) = self.send_query(cx, swim, &params, QueryPurpose::Tally(Box::new(vote)), None) {
+        let vote = KeyVote { token, tally: KeyTally::new(cluster.members.with_status(Status::Alive)) };
+        if let Err(error) =
+            self.send_query(cx, cluster, swim, &params, QueryPurpose::Tally(Box::new(vote)), None)
+        {
             reply(cx, token, Err(error));
         }
     }
@@ -93,6 +99,7 @@ impl Serf {
     pub(crate) fn answer_internal(
         &mut self,
         cx: &mut Context,
+        cluster: &mut Cluster,
         swim: &mut Swim,
         from: SocketAddr,
         back: &ReturnAddress,
@@ -104,15 +111,15 @@ impl Serf {
         }
         match query.name {
             PING_QUERY => {}
-            CONFLICT_QUERY => self.answer_conflict(cx, swim, back, payload),
-            LIST_QUERY => self.answer_list_keys(cx, swim, back),
-            event_receipts::QUERY => self.answer_receipt_query(cx, swim, back, payload),
-            evidence::QUERY => self.answer_evidence(cx, swim, back),
-            large_messages::OFFER => self.on_offer(cx, swim, from, back, payload),
+            CONFLICT_QUERY => self.answer_conflict(cx, cluster, swim, back, payload),
+            LIST_QUERY => self.answer_list_keys(cx, cluster, swim, back),
+            event_receipts::QUERY => self.answer_receipt_query(cx, cluster, swim, back, payload),
+            evidence::QUERY => self.answer_evidence(cx, &cluster.members, &mut cluster.transport, swim, back),
+            large_messages::OFFER => self.on_offer(cx, cluster, swim, from, back, payload),
             // As in Serf, the type byte is skipped unchecked.
             name if is_key_change(name) => {
                 match serf::KeyRequest::decode(payload.get(1..).unwrap_or_default()) {
-                    Ok(request) => self.answer_key_change(cx, swim, back, name, request.key),
+                    Ok(request) => self.answer_key_change(cx, cluster, swim, back, name, request.key),
                     Err(error) => cx.refuse(from, Refusal::Malformed { what: "key request", error }),
                 }
             }
@@ -120,33 +127,46 @@ impl Serf {
         }
     }
 
-    fn answer_conflict(&mut self, cx: &mut Context, swim: &mut Swim, back: &ReturnAddress, name: &[u8]) {
+    fn answer_conflict(
+        &mut self,
+        cx: &mut Context,
+        cluster: &mut Cluster,
+        swim: &mut Swim,
+        back: &ReturnAddress,
+        name: &[u8],
+    ) {
         // Nodes with that name do not vote.
-        if *name == *swim.me.as_bytes() {
+        if *name == *cluster.members.local.name.as_bytes() {
             return;
         }
         let known = core::str::from_utf8(name)
             .ok()
-            .and_then(|name| swim.members.get(name))
+            .and_then(|name| cluster.members.get(name))
             .filter(|member| member.status != Status::None);
         let mut answer = Vec::new();
         match known {
             None => serf::ConflictResponse::encode_unknown(&mut answer),
             Some(member) => encode_member(member, &mut answer),
         }
-        let _ = self.send_response(cx, swim, back, Some(&answer));
+        let _ = self.send_response(cx, cluster, swim, back, Some(&answer));
     }
 
     /// Lists the keys: as many as fit the response.
-    fn answer_list_keys(&mut self, cx: &mut Context, swim: &mut Swim, back: &ReturnAddress) {
-        let keyring = swim.packets.keyring();
+    fn answer_list_keys(
+        &mut self,
+        cx: &mut Context,
+        cluster: &mut Cluster,
+        swim: &mut Swim,
+        back: &ReturnAddress,
+    ) {
+        let keyring = cluster.transport.packets.keyring();
         let mut answer = Vec::new();
         if keyring.is_empty() {
             let none = core::iter::empty();
             serf::KeyResponse::encode(false, &NoKeyring::List.to_string(), none, "", &mut answer);
         } else {
-            let limit = Self::answer_max(cx, swim, back);
-            let overhead = back.response_overhead(&swim.me, limit);
+            let limit = Self::answer_max(cx, &cluster.members, &cluster.transport, back);
+            let overhead = back.response_overhead(&cluster.members.local.name, limit);
             let listing = KeyListing::fitting(keyring.keys(), limit, |listing| {
                 answer.clear();
                 encode_listing(listing, &mut answer);
@@ -156,18 +176,19 @@ impl Serf {
                 return;
             }
         }
-        let _ = self.send_response(cx, swim, back, Some(&answer));
+        let _ = self.send_response(cx, cluster, swim, back, Some(&answer));
     }
 
     fn answer_key_change(
         &mut self,
         cx: &mut Context,
+        cluster: &mut Cluster,
         swim: &mut Swim,
         back: &ReturnAddress,
         name: &str,
         key: &[u8],
     ) {
-        let keyring = swim.packets.keyring_mut();
+        let keyring = cluster.transport.packets.keyring_mut();
         let result = match name {
             _ if keyring.is_empty() => Err(NoKeyring::Modify.to_string()),
             INSTALL_QUERY => keyring.add(key).map_err(|error| error.to_string()),
@@ -178,32 +199,34 @@ impl Serf {
             let writes = self.keyring_writes.get_or_insert_default();
             let id = WriteId::Keyring(writes.next).into();
             writes.next += 1;
-            let keys = swim.packets.keyring().keys().map(Bytes::copy_from_slice).collect();
+            let keys = cluster.transport.packets.keyring().keys().map(Bytes::copy_from_slice).collect();
             writes.waiting.insert(id, back.clone());
             cx.timers.set(Key::Persist(id), cx.now + cx.config.leave.broadcast_timeout);
             cx.outputs.push_back(Output::Persist(Persist::Keyring { id, keys }));
             return;
         }
-        self.answer_key(cx, swim, back, result);
+        self.answer_key(cx, cluster, swim, back, result);
     }
 
     /// The keyring was written, or could not be.
     pub(crate) fn on_persisted(
         &mut self,
         cx: &mut Context,
+        cluster: &mut Cluster,
         swim: &mut Swim,
         id: PersistId,
         result: Result<(), String>,
     ) {
         cx.timers.cancel(&Key::Persist(id));
         if let Some(back) = self.keyring_writes.as_mut().and_then(|writes| writes.waiting.remove(&id)) {
-            self.answer_key(cx, swim, &back, result);
+            self.answer_key(cx, cluster, swim, &back, result);
         }
     }
 
     fn answer_key(
         &mut self,
         cx: &mut Context,
+        cluster: &mut Cluster,
         swim: &mut Swim,
         back: &ReturnAddress,
         result: Result<(), String>,
@@ -214,7 +237,7 @@ impl Serf {
         }
         let mut answer = Vec::new();
         serf::KeyResponse::encode(result.is_ok(), message, core::iter::empty(), "", &mut answer);
-        let _ = self.send_response(cx, swim, back, Some(&answer));
+        let _ = self.send_response(cx, cluster, swim, back, Some(&answer));
     }
 }
 

@@ -13,6 +13,7 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
+use crate::cluster::Cluster;
 use crate::collections::hash;
 use crate::context::Context;
 use crate::context::timers::Key;
@@ -21,13 +22,14 @@ use crate::interface::event::QueryId;
 use crate::interface::holdings::ResourceUsage;
 use crate::interface::lamport::LamportTime;
 use crate::interface::time::Time;
+use crate::members::member::Status;
+use crate::members::table::{Members, Name};
 use crate::serf::queries::open_queries::{INTERNAL_PREFIX, QueryPurpose, ReturnAddress};
 use crate::serf::queries::tidings_only;
 use crate::serf::queries::transfer::{TRANSFERS_MAX, Transfer, Transfers};
 use crate::serf::{Serf, user_message};
 use crate::swim::Swim;
-use crate::swim::table::member::Status;
-use crate::swim::table::members::Name;
+use crate::transport::Transport;
 use crate::wire::frame;
 use crate::wire::limits::LARGE_MAX;
 use crate::wire::message::malformed;
@@ -167,8 +169,14 @@ pub(super) fn frame_of(message: &[u8]) -> Bytes {
 
 impl Serf {
     /// Disseminates a message of this node that fits no datagram.
-    pub(crate) fn offer(&mut self, cx: &mut Context, swim: &mut Swim, message: &Bytes) {
-        let default = self.default_timeout(cx, swim);
+    pub(crate) fn offer(
+        &mut self,
+        cx: &mut Context,
+        cluster: &mut Cluster,
+        swim: &mut Swim,
+        message: &Bytes,
+    ) {
+        let default = self.default_timeout(cx, &cluster.members);
         // How long it is of use.
         let lasts = match (message.get(1).copied().and_then(SerfType::from_u8), &message[2..]) {
             (Some(SerfType::UserEvent), _) => Some(default),
@@ -188,7 +196,7 @@ impl Serf {
         let cached = Message { size: offer.size, since: cx.now, stage, requesters: BTreeMap::new() };
         self.large.get_or_insert_default().cache(cx, offer.hash, cached);
         let params = tidings_only::params(OFFER, offer.encode().into());
-        let sent = self.send_query(cx, swim, &params, QueryPurpose::OneWay, None);
+        let sent = self.send_query(cx, cluster, swim, &params, QueryPurpose::OneWay, None);
         if sent.is_err() {
             cx.metrics.broadcasts_dropped += 1;
         }
@@ -206,7 +214,8 @@ impl Serf {
     pub(crate) fn on_offer(
         &mut self,
         cx: &mut Context,
-        swim: &mut Swim,
+        Cluster { members, transport, .. }: &mut Cluster,
+        swim: &Swim,
         from: SocketAddr,
         back: &ReturnAddress,
         payload: &[u8],
@@ -225,16 +234,23 @@ impl Serf {
         let stage = Stage::Awaited { sender: back.clone(), requests: 0 };
         let message = Message { size: offer.size, since: cx.now, stage, requesters: BTreeMap::new() };
         large.messages.insert(offer.hash, message);
-        if swim.awaits_first_state() {
+        if swim.awaits_first_state(members) {
             // This node does not accept events yet.
             let wait = cx.config.gossip.interval;
             return cx.timers.set(Key::Large(offer.hash), cx.now + wait);
         }
-        self.request_message(cx, swim, offer.hash, Some(from));
+        self.request_message(cx, members, transport, offer.hash, Some(from));
     }
 
     /// Requests a message: first from the forwarder of its offer, then from other members.
-    fn request_message(&mut self, cx: &mut Context, swim: &mut Swim, hash: u64, from: Option<SocketAddr>) {
+    fn request_message(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        transport: &mut Transport,
+        hash: u64,
+        from: Option<SocketAddr>,
+    ) {
         let ltime = self.clocks.query.now();
         let Some(Message { size, stage: Stage::Awaited { sender, requests }, .. }) = self.large_message(hash)
         else {
@@ -249,12 +265,12 @@ impl Serf {
         *requests += 1;
         cx.timers.set(Key::Large(hash), cx.now + wait + cx.rng.part_of(wait));
         let again = *requests as usize;
-        let Some(to) = from.or_else(|| pick_source(cx, swim, &sender.node, again)) else { return };
+        let Some(to) = from.or_else(|| pick_source(cx, members, &sender.node, again)) else { return };
         // The request is for one node, and must not advance its clock.
         let id = QueryId { ltime: LamportTime(ltime.0.saturating_sub(1)), id: cx.rng.u32() & 0x7fff_ffff };
         let offer = Offer { hash, size: *size };
-        let bytes = Self::encode_large_query(REQUEST, offer, id, swim.addr, &swim.me);
-        swim.packets.send_direct(cx, to, &bytes);
+        let bytes = Self::encode_large_query(REQUEST, offer, id, members.local.addr, &members.local.name);
+        transport.packets.send_direct(cx, to, &bytes);
     }
 
     /// Encodes an offer or a request, for Tidings members only.
@@ -287,7 +303,8 @@ impl Serf {
     pub(crate) fn on_message_request(
         &mut self,
         cx: &mut Context,
-        swim: &mut Swim,
+        members: &Members,
+        transport: &mut Transport,
         from: SocketAddr,
         query: &serf::Query<'_>,
     ) {
@@ -296,8 +313,8 @@ impl Serf {
             Err(refusal) => return cx.refuse(from, refusal),
         };
         // The destination comes from the member table, not from the datagram.
-        let member = swim.members.get(query.source_node).filter(|member| member.status == Status::Alive);
-        let Some(member) = member.filter(|member| *member.name() != *swim.me) else {
+        let member = members.get(query.source_node).filter(|member| member.status == Status::Alive);
+        let Some(member) = member.filter(|member| *member.name() != *members.local.name) else {
             return cx.refuse(
                 from,
                 Refusal::Other("a large message is requested by a node that is not an alive member"),
@@ -316,12 +333,19 @@ impl Serf {
         *times += 1;
         if let Stage::Here { frame, .. } = &message.stage {
             let transfer = Transfer::new(to, frame.clone(), cx.now + RETENTION);
-            self.transfer(cx, swim, transfer);
+            self.transfer(cx, members, transport, transfer);
         }
     }
 
     /// Caches an offered message after it has arrived on a stream and was handled. `good`: no part of it was refused.
-    pub(crate) fn on_arrived(&mut self, cx: &mut Context, swim: &mut Swim, message: &[u8], good: bool) {
+    pub(crate) fn on_arrived(
+        &mut self,
+        cx: &mut Context,
+        cluster: &mut Cluster,
+        swim: &mut Swim,
+        message: &[u8],
+        good: bool,
+    ) {
         if self.large.as_ref().is_none_or(|large| large.messages.is_empty()) {
             return;
         }
@@ -341,23 +365,34 @@ impl Serf {
         self.large.get_or_insert_default().cache(cx, offer.hash, cached);
         cx.timers.set(Key::Large(offer.hash), cx.now + RETENTION);
         // Spares the originator a direct push to this node.
-        let _ = self.send_response(cx, swim, &sender, Some(&[]));
+        let _ = self.send_response(cx, cluster, swim, &sender, Some(&[]));
         for to in requesters.into_keys() {
-            self.transfer(cx, swim, Transfer::new(to, frame.clone(), cx.now + RETENTION));
+            self.transfer(
+                cx,
+                &cluster.members,
+                &mut cluster.transport,
+                Transfer::new(to, frame.clone(), cx.now + RETENTION),
+            );
         }
     }
 
     /// Handles a message's timer: repeats the request, starts the direct push, or evicts the message.
-    pub(crate) fn on_large_due(&mut self, cx: &mut Context, swim: &mut Swim, hash: u64) {
+    pub(crate) fn on_large_due(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        transport: &mut Transport,
+        hash: u64,
+    ) {
         let Some(message) = self.large_message(hash) else { return };
         match &mut message.stage {
-            Stage::Awaited { .. } => self.request_message(cx, swim, hash, None),
+            Stage::Awaited { .. } => self.request_message(cx, members, transport, hash, None),
             Stage::Here { frame, offer } => match offer.take() {
                 Some(offer) => {
                     // What follows the head of the frame is the message without the type byte of user data.
                     let body = frame.slice(frame.len() + 1 - message.size as usize..);
                     cx.timers.set(Key::Large(hash), cx.now + RETENTION);
-                    self.push_to_unreached(cx, swim, offer, &body);
+                    self.push_to_unreached(cx, members, transport, offer, &body);
                 }
                 None => self.forget_large(cx, hash),
             },
@@ -378,18 +413,18 @@ impl Serf {
 }
 
 /// Picks the target of a retry. The originator has the message, but cannot serve all of a large cluster.
-fn pick_source(cx: &mut Context, swim: &Swim, sender: &str, requests: usize) -> Option<SocketAddr> {
-    let alive = swim.members.with_status(Status::Alive);
-    let sender = swim.members.get(sender).filter(|member| member.status == Status::Alive);
+fn pick_source(cx: &mut Context, members: &Members, sender: &str, requests: usize) -> Option<SocketAddr> {
+    let alive = members.with_status(Status::Alive);
+    let sender = members.get(sender).filter(|member| member.status == Status::Alive);
     if let Some(sender) = sender
         && cx.rng.index(alive) < RETRIES_AT_ORIGIN * requests
     {
         return Some(sender.addr());
     }
     // Members with a registry are certainly Tidings members.
-    let mut chosen = swim.members.random_marked(&mut cx.rng, 1, |member| *member.name() != *swim.me);
+    let mut chosen = members.random_marked(&mut cx.rng, 1, |member| *member.name() != *members.local.name);
     if chosen.is_empty() {
-        chosen = swim.members.random(&mut cx.rng, 1, |member| *member.name() != *swim.me);
+        chosen = members.random(&mut cx.rng, 1, |member| *member.name() != *members.local.name);
     }
     chosen.first().map(|member| member.addr())
 }

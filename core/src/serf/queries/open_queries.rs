@@ -5,12 +5,12 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
+use crate::gossip::random::Waiter;
 use crate::interface::event::QueryId;
 use crate::interface::time::Time;
+use crate::members::table::Name;
 use crate::serf::queries::expected_replies::ExpectedReplies;
 use crate::serf::queries::tallies::Tally;
-use crate::swim::spreading::gossip::Waiter;
-use crate::swim::table::members::Name;
 use crate::wire::serf_message as serf;
 
 /// Prefix of the queries that nodes answer by themselves.

@@ -7,22 +7,23 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
+use crate::cluster::Cluster;
 use crate::context::Context;
 use crate::context::timers::Key;
 use crate::interface::command::{CommandError, Reply};
 use crate::interface::error::{Malformed, Refusal};
 use crate::interface::event::{Event, Query, QueryId};
 use crate::interface::time::Time;
+use crate::members::member::{Member, Status};
+use crate::members::table::Members;
 use crate::serf::events::dedup::DedupResult;
-use crate::serf::queries::filter;
 use crate::serf::queries::internal::is_key_change;
-use crate::serf::queries::large_messages;
 use crate::serf::queries::open_queries::{EXPRESSIONS_MAX, INTERNAL_PREFIX, PendingQuery, ReturnAddress};
-use crate::serf::queries::tidings_only;
 use crate::serf::queries::transfer::Transfer;
+use crate::serf::queries::{filter, large_messages, tidings_only};
 use crate::serf::{Serf, user_message};
 use crate::swim::Swim;
-use crate::swim::table::member::{Member, Status};
+use crate::transport::Transport;
 use crate::wire::limits::USER_EVENT_MAX;
 use crate::wire::serf_message::{self as serf, SerfType};
 
@@ -38,13 +39,14 @@ impl Serf {
     pub(crate) fn on_query(
         &mut self,
         cx: &mut Context,
+        cluster: &mut Cluster,
         swim: &mut Swim,
         from: SocketAddr,
         query: &serf::Query<'_>,
     ) -> bool {
         if query.name == large_messages::REQUEST && !tidings_only::emulates_serf(&cx.config) {
             // Addressed to this node alone: neither recorded nor forwarded.
-            self.on_message_request(cx, swim, from, query);
+            self.on_message_request(cx, &cluster.members, &mut cluster.transport, from, query);
             return false;
         }
         if let Some(refusal) = fatal_to_peers(query) {
@@ -62,7 +64,7 @@ impl Serf {
             }
             _ => return false,
         }
-        if swim.rings.age(cx) > cx.now.since(self.joined) {
+        if cluster.gossip.rings.age(cx) > cx.now.since(self.joined) {
             // Digests brought a query from before the join. It could undo a later change, such as the removal of a key.
             return false;
         }
@@ -78,7 +80,7 @@ impl Serf {
                 return false;
             }
             condition.as_ref().is_ok_and(|it| tidings_only::is_meant(&cx.config, it))
-                || filter::passes(condition, &swim.me, &swim.tags)
+                || filter::passes(condition, &cluster.members.local.name, &cluster.members.local.tags)
         });
         if !meant && !bug!(cx, IgnoresFilters) {
             return pass_on;
@@ -92,10 +94,10 @@ impl Serf {
         };
         if query.flags & serf::Query::ACK != 0 {
             // An ack is small; it always fits.
-            let _ = self.send_response(cx, swim, &back, None);
+            let _ = self.send_response(cx, cluster, swim, &back, None);
         }
         if query.name.starts_with(INTERNAL_PREFIX) {
-            self.answer_internal(cx, swim, from, &back, query);
+            self.answer_internal(cx, cluster, swim, from, &back, query);
             return pass_on;
         }
         self.deliver_query(cx, back, query);
@@ -142,6 +144,7 @@ impl Serf {
     pub(crate) fn respond(
         &mut self,
         cx: &mut Context,
+        cluster: &mut Cluster,
         swim: &mut Swim,
         id: QueryId,
         payload: &[u8],
@@ -155,7 +158,7 @@ impl Serf {
             return Err(CommandError::AlreadyResponded);
         }
         let back = pending.back.clone();
-        self.send_response(cx, swim, &back, Some(payload))?;
+        self.send_response(cx, cluster, swim, &back, Some(payload))?;
         if let Some(pending) = self.pending.get_mut(&id) {
             pending.responded = true;
         }
@@ -163,19 +166,24 @@ impl Serf {
     }
 
     /// Bytes of an answer that a datagram carries.
-    fn datagram_max(cx: &Context, swim: &Swim) -> usize {
-        swim.message_max(cx) - 1
+    fn datagram_max(cx: &Context, transport: &Transport) -> usize {
+        transport.message_max(cx) - 1
     }
 
     /// Size limit of an encoded response. It exceeds a datagram only for alive members at their known address, so that
     /// a forged query cannot direct streams elsewhere.
-    pub(crate) fn answer_max(cx: &Context, swim: &Swim, back: &ReturnAddress) -> usize {
+    pub(crate) fn answer_max(
+        cx: &Context,
+        members: &Members,
+        transport: &Transport,
+        back: &ReturnAddress,
+    ) -> usize {
         let limit = cx.config.queries.response_size_limit;
         let is_there = |member: &Member| member.status == Status::Alive && member.addr() == back.to;
-        if back.to == swim.addr || swim.members.get(&back.node).is_some_and(is_there) {
+        if back.to == members.local.addr || members.get(&back.node).is_some_and(is_there) {
             limit
         } else {
-            limit.min(Self::datagram_max(cx, swim))
+            limit.min(Self::datagram_max(cx, transport))
         }
     }
 
@@ -183,11 +191,12 @@ impl Serf {
     pub(crate) fn send_response(
         &mut self,
         cx: &mut Context,
+        cluster: &mut Cluster,
         swim: &mut Swim,
         back: &ReturnAddress,
         payload: Option<&[u8]>,
     ) -> Result<(), CommandError> {
-        let me = swim.me.clone();
+        let me = cluster.members.local.name.clone();
         let response = serf::QueryResponse {
             ltime: back.id.ltime,
             id: back.id.id,
@@ -196,18 +205,18 @@ impl Serf {
             payload: payload.unwrap_or_default(),
         };
         let bytes = user_message(|out| response.encode(out));
-        let limit = Self::answer_max(cx, swim, back);
+        let limit = Self::answer_max(cx, &cluster.members, &cluster.transport, back);
         if bytes.len() - 1 > limit {
             return Err(CommandError::ResponseTooLarge(limit));
         }
-        if back.to == swim.addr {
-            self.on_response(cx, swim, &response);
-        } else if bytes.len() - 1 > Self::datagram_max(cx, swim) {
-            return self.respond_on_stream(cx, swim, back, &bytes);
+        if back.to == cluster.members.local.addr {
+            self.on_response(cx, cluster, swim, &response);
+        } else if bytes.len() - 1 > Self::datagram_max(cx, &cluster.transport) {
+            return self.respond_on_stream(cx, &cluster.members, &mut cluster.transport, back, &bytes);
         } else {
-            swim.packets.send_direct(cx, back.to, &bytes);
+            cluster.transport.packets.send_direct(cx, back.to, &bytes);
         }
-        self.relay(cx, swim, back, &bytes);
+        self.relay(cx, &cluster.members, &mut cluster.transport, back, &bytes);
         Ok(())
     }
 
@@ -215,7 +224,8 @@ impl Serf {
     fn respond_on_stream(
         &mut self,
         cx: &mut Context,
-        swim: &mut Swim,
+        members: &Members,
+        transport: &mut Transport,
         back: &ReturnAddress,
         bytes: &[u8],
     ) -> Result<(), CommandError> {
@@ -225,34 +235,41 @@ impl Serf {
             return Err(CommandError::TooManyResponses);
         }
         let until = self.pending.get(&back.id).map_or(cx.now + cx.config.stream.timeout, |it| it.deadline);
-        let others = swim.members.with_status(Status::Alive).saturating_sub(AT_ONCE);
+        let others = members.with_status(Status::Alive).saturating_sub(AT_ONCE);
         let at = cx.now + cx.rng.part_of(APART.saturating_mul(others as u32));
         let answer = Transfer::new(back.node.clone(), frame, until);
         transfers.push(at, Transfer { is_answer: true, ..answer });
-        self.send_transfers(cx, swim);
+        self.send_transfers(cx, members, transport);
         Ok(())
     }
 
     /// Sends a copy of a response through other members, in case the direct way is blocked.
-    fn relay(&mut self, cx: &mut Context, swim: &mut Swim, back: &ReturnAddress, bytes: &Bytes) {
+    fn relay(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        transport: &mut Transport,
+        back: &ReturnAddress,
+        bytes: &Bytes,
+    ) {
         let count = usize::from(back.relay_factor);
-        if count == 0 || swim.members.serf_len() < count + 1 {
+        if count == 0 || members.serf_len() < count + 1 {
             return;
         }
         let (addr, port) = (back.to.ip(), back.to.port());
         let relay = serf::Relay { addr, port, dest_name: &back.node, inner: &bytes[1..] };
         let message = user_message(|out| relay.encode(out));
-        if message.len() - 1 > cx.config.queries.response_size_limit.min(Self::datagram_max(cx, swim)) {
+        if message.len() - 1 > cx.config.queries.response_size_limit.min(Self::datagram_max(cx, transport)) {
             return;
         }
-        let me = swim.me.clone();
-        let relays = swim.members.random(&mut cx.rng, count, |member| {
+        let me = members.local.name.clone();
+        let relays = members.random(&mut cx.rng, count, |member| {
             member.status == Status::Alive
                 && member.identity.versions.protocol_max >= RELAY_SINCE
                 && *member.name() != *me
         });
         for relay in relays {
-            swim.packets.send_direct(cx, relay.identity.addr, &message);
+            transport.packets.send_direct(cx, relay.identity.addr, &message);
         }
     }
 
@@ -260,12 +277,14 @@ impl Serf {
     pub(crate) fn on_relay(
         &mut self,
         cx: &mut Context,
+        cluster: &mut Cluster,
         swim: &mut Swim,
         from: SocketAddr,
         relay: &serf::Relay<'_>,
     ) {
         let to = SocketAddr::new(relay.addr, relay.port);
-        let most = cx.config.queries.response_size_limit.min(USER_EVENT_MAX).max(swim.message_max(cx));
+        let most =
+            cx.config.queries.response_size_limit.min(USER_EVENT_MAX).max(cluster.transport.message_max(cx));
         if relay.inner.len() > most {
             return cx.refuse(from, Refusal::Other("a relayed query response exceeds the size limit"));
         }
@@ -273,18 +292,18 @@ impl Serf {
             // Only responses are relayed; anything else would seem to come from this node.
             return cx.refuse(from, Refusal::Other("a relayed message is not a query response"));
         }
-        if to != swim.addr {
-            if relay.inner.len() > Self::datagram_max(cx, swim) {
+        if to != cluster.members.local.addr {
+            if relay.inner.len() > Self::datagram_max(cx, &cluster.transport) {
                 return cx.refuse(
                     from,
                     Refusal::Other("a relayed query response does not fit this node's packets"),
                 );
             }
             let message = user_message(|out| out.extend_from_slice(relay.inner));
-            return swim.packets.send_direct(cx, to, &message);
+            return cluster.transport.packets.send_direct(cx, to, &message);
         }
         if let Ok(response) = serf::QueryResponse::decode(&relay.inner[1..]) {
-            self.on_response(cx, swim, &response);
+            self.on_response(cx, cluster, swim, &response);
         }
     }
 }

@@ -7,10 +7,15 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
+use crate::cluster::Cluster;
 use crate::context::timers::Key;
 use crate::context::{Context, reply};
+use crate::gossip::random::Class;
+use crate::gossip::retransmit_limit::decades;
 use crate::interface::command::{CommandError, QueryParams, Reply, Token};
 use crate::interface::event::{Answer, AnswerKind, Event, QueryId};
+use crate::members::member::Status;
+use crate::members::table::{Members, Name};
 use crate::serf::queries::decline::is_decline;
 use crate::serf::queries::expected_replies::{ExpectedReplies, QUERIES_SINCE};
 use crate::serf::queries::filter::check_expression;
@@ -19,10 +24,6 @@ use crate::serf::queries::open_queries::{
 };
 use crate::serf::{Serf, user_message};
 use crate::swim::Swim;
-use crate::swim::spreading::gossip::Class;
-use crate::swim::spreading::retransmit_limit::decades;
-use crate::swim::table::member::Status;
-use crate::swim::table::members::Name;
 use crate::wire::serf_message::{self as serf, Filters, encode_filters};
 
 /// Bytes of member names that the node filter of a repeated query may take.
@@ -39,6 +40,7 @@ impl Serf {
     pub(crate) fn command_query(
         &mut self,
         cx: &mut Context,
+        cluster: &mut Cluster,
         swim: &mut Swim,
         token: Token,
         params: &QueryParams,
@@ -47,7 +49,8 @@ impl Serf {
         if internal && !(params.name == PING_QUERY && params.payload.is_empty()) {
             return reply(cx, token, Err(CommandError::ReservedQuery));
         }
-        if let Err(error) = self.send_query(cx, swim, params, QueryPurpose::Application, Some(token)) {
+        if let Err(error) = self.send_query(cx, cluster, swim, params, QueryPurpose::Application, Some(token))
+        {
             reply(cx, token, Err(error));
         }
     }
@@ -56,6 +59,7 @@ impl Serf {
     pub(crate) fn send_query(
         &mut self,
         cx: &mut Context,
+        cluster: &mut Cluster,
         swim: &mut Swim,
         params: &QueryParams,
         purpose: QueryPurpose,
@@ -80,15 +84,19 @@ impl Serf {
                 )));
             }
         }
-        let timeout = if params.timeout.is_zero() { self.default_timeout(cx, swim) } else { params.timeout };
+        let timeout = if params.timeout.is_zero() {
+            self.default_timeout(cx, &cluster.members)
+        } else {
+            params.timeout
+        };
         let mut filters = Vec::new();
         encode_filters(&params.nodes, &params.tags, &mut filters);
-        let me = swim.me.clone();
+        let me = cluster.members.local.name.clone();
         let message = serf::Query {
             ltime: self.clocks.query.now(),
             id: cx.rng.u32() & 0x7fff_ffff,
-            addr: swim.addr.ip(),
-            port: swim.addr.port(),
+            addr: cluster.members.local.addr.ip(),
+            port: cluster.members.local.addr.port(),
             filters: Filters::from_encoded(&filters).unwrap_or_default(),
             flags: if params.ack { serf::Query::ACK } else { 0 },
             relay_factor: params.relay_factor,
@@ -101,7 +109,9 @@ impl Serf {
         if bytes.len() - 1 > cx.config.queries.size_limit {
             return Err(CommandError::QueryTooLarge(cx.config.queries.size_limit));
         }
-        if bytes.len() > swim.message_max(cx) && self.open.len() + 1 >= cx.config.queries.open_max {
+        if bytes.len() > cluster.transport.message_max(cx)
+            && self.open.len() + 1 >= cx.config.queries.open_max
+        {
             // The offer of a large one is a query itself.
             return Err(CommandError::TooManyQueries);
         }
@@ -109,8 +119,11 @@ impl Serf {
         let deadline = cx.now + timeout;
         // An explicit time-out means waiting for unknown members too.
         let until_deadline = !params.timeout.is_zero() || !matches!(purpose, QueryPurpose::Application);
-        let awaited =
-            if until_deadline { ExpectedReplies::default() } else { ExpectedReplies::new(swim, params) };
+        let awaited = if until_deadline {
+            ExpectedReplies::default()
+        } else {
+            ExpectedReplies::new(&cluster.members, params)
+        };
         let (acks, responses) = (BTreeSet::new(), BTreeSet::new());
         let unreached = BTreeSet::new();
         self.open.insert(
@@ -121,14 +134,14 @@ impl Serf {
         if let Some(token) = token {
             reply(cx, token, Ok(Reply::QueryStarted { id, timeout }));
         }
-        self.on_query(cx, swim, swim.addr, &message);
-        self.broadcast(cx, swim, Class::Query, bytes, None);
+        self.on_query(cx, cluster, swim, cluster.members.local.addr, &message);
+        self.broadcast(cx, cluster, swim, Class::Query, bytes, None);
         Ok(id)
     }
 
     /// How long answers are awaited by default (`core/docs/serf.md#queries`).
-    pub(crate) fn default_timeout(&self, cx: &Context, swim: &Swim) -> Duration {
-        let alive = swim.members.with_status(Status::Alive);
+    pub(crate) fn default_timeout(&self, cx: &Context, members: &Members) -> Duration {
+        let alive = members.with_status(Status::Alive);
         let mult = cx.config.queries.timeout_mult.saturating_mul(decades(alive + 1));
         cx.config.gossip.interval.saturating_mul(mult)
     }
@@ -137,15 +150,16 @@ impl Serf {
     pub(crate) fn on_response(
         &mut self,
         cx: &mut Context,
+        cluster: &mut Cluster,
         swim: &mut Swim,
         response: &serf::QueryResponse<'_>,
     ) {
         if is_decline(response) {
-            return self.on_decline(cx, swim, response);
+            return self.on_decline(cx, cluster, swim, response);
         }
         let id = QueryId { ltime: response.ltime, id: response.id };
         // Bounds the responders, which can hardly outnumber the members.
-        let most = 2 * swim.members.len() + 64;
+        let most = 2 * cluster.members.len() + 64;
         let Some(open) = self.open.get_mut(&id) else { return };
         if cx.now > open.deadline {
             // The timer that closes it is late.
@@ -177,33 +191,45 @@ impl Serf {
                 let last = open.awaited.on_reply(response.from, response.is_ack());
                 cx.event(Event::Answer(Answer { query: id, kind }));
                 if last {
-                    self.on_query_over(cx, swim, id);
+                    self.on_query_over(cx, cluster, swim, id);
                 }
             }
             QueryPurpose::Tally(tally) => {
-                if !response.is_ack() && tally.count(cx.now, swim, &from, payload) {
-                    self.on_query_over(cx, swim, id);
+                if !response.is_ack() && tally.count(cx.now, &cluster.members, &from, payload) {
+                    self.on_query_over(cx, cluster, swim, id);
                 }
             }
             QueryPurpose::Receipts(waiter) => {
                 let waiter = *waiter;
-                self.on_receipt(cx, swim, waiter, &from, (!response.is_ack()).then_some(payload));
+                self.on_receipt(cx, &cluster.members, waiter, &from, (!response.is_ack()).then_some(payload));
             }
             QueryPurpose::OneWay => {}
         }
     }
 
     /// Stops waiting for the replies of a departed member.
-    pub(crate) fn stop_expecting(&mut self, cx: &mut Context, swim: &mut Swim, name: &str) {
+    pub(crate) fn stop_expecting(
+        &mut self,
+        cx: &mut Context,
+        cluster: &mut Cluster,
+        swim: &mut Swim,
+        name: &str,
+    ) {
         let over =
             self.open.iter_mut().filter_map(|(id, open)| open.awaited.drop_member(name).then_some(*id));
         for id in over.collect::<Vec<_>>() {
-            self.on_query_over(cx, swim, id);
+            self.on_query_over(cx, cluster, swim, id);
         }
     }
 
     /// Closes a query, at its deadline or after its last expected reply.
-    pub(crate) fn on_query_over(&mut self, cx: &mut Context, swim: &mut Swim, id: QueryId) {
+    pub(crate) fn on_query_over(
+        &mut self,
+        cx: &mut Context,
+        cluster: &mut Cluster,
+        swim: &mut Swim,
+        id: QueryId,
+    ) {
         cx.timers.cancel(&Key::OpenQuery(id));
         let open = self.open.remove(&id);
         debug_assert!(open.is_some(), "a query is closed once, by its deadline or its last answer");
@@ -217,7 +243,7 @@ impl Serf {
                 let after = cx.now.min(open.deadline).since(open.started);
                 cx.event(Event::Answer(Answer { query: id, kind: AnswerKind::Done { after } }));
             }
-            QueryPurpose::Tally(tally) => tally.finish(self, cx, swim),
+            QueryPurpose::Tally(tally) => tally.finish(self, cx, cluster, swim),
             QueryPurpose::Receipts(_) | QueryPurpose::OneWay => {}
         }
     }

@@ -9,24 +9,25 @@ use core::fmt::Debug;
 use core::net::SocketAddr;
 use core::panic::{RefUnwindSafe, UnwindSafe};
 
+use crate::cluster::Cluster;
 use crate::context::{Context, reply};
 use crate::interface::command::{CommandError, KeyReport, Reply, Token};
 use crate::interface::event::Event;
 use crate::interface::time::Time;
+use crate::members::member::Status;
+use crate::members::table::{Members, Name};
 use crate::serf::Serf;
 use crate::serf::queries::keys::{self, KeyTally};
 use crate::swim::Swim;
-use crate::swim::table::member::Status;
-use crate::swim::table::members::Name;
 use crate::wire::serf_message::{self as serf, SerfType};
 
 /// Counts the responses to one internal query. The bounds preserve the auto traits of `Node`.
 pub(crate) trait Tally: CloneTally + Debug + Send + Sync + UnwindSafe + RefUnwindSafe {
     /// Counts a member's first response. Returns `true` to close the query before its deadline.
-    fn count(&mut self, now: Time, swim: &Swim, from: &Name, payload: &[u8]) -> bool;
+    fn count(&mut self, now: Time, members: &Members, from: &Name, payload: &[u8]) -> bool;
 
     /// Acts on the result when the query closes.
-    fn finish(self: Box<Self>, serf: &mut Serf, cx: &mut Context, swim: &mut Swim);
+    fn finish(self: Box<Self>, serf: &mut Serf, cx: &mut Context, cluster: &mut Cluster, swim: &mut Swim);
 }
 
 pub(crate) trait CloneTally {
@@ -53,7 +54,7 @@ pub(crate) struct KeyVote {
 }
 
 impl Tally for KeyVote {
-    fn count(&mut self, _: Time, _: &Swim, from: &Name, payload: &[u8]) -> bool {
+    fn count(&mut self, _: Time, _: &Members, from: &Name, payload: &[u8]) -> bool {
         match body(payload, SerfType::KeyResponse).and_then(|body| serf::KeyResponse::decode(body).ok()) {
             Some(serf::KeyResponse { result, message, keys, primary_key: primary }) => {
                 self.tally.record(from, keys::KeyAnswer { result, message, keys, primary });
@@ -63,7 +64,7 @@ impl Tally for KeyVote {
         self.tally.is_complete()
     }
 
-    fn finish(self: Box<Self>, _: &mut Serf, cx: &mut Context, _: &mut Swim) {
+    fn finish(self: Box<Self>, _: &mut Serf, cx: &mut Context, _: &mut Cluster, _: &mut Swim) {
         let report: Box<KeyReport> = Box::new(self.tally.into_report());
         let result = if report.failure().is_some() {
             Err(CommandError::Keys(report))
@@ -82,22 +83,23 @@ pub(crate) struct NameVote {
 }
 
 impl Tally for NameVote {
-    fn count(&mut self, _: Time, swim: &Swim, _: &Name, payload: &[u8]) -> bool {
+    fn count(&mut self, _: Time, members: &Members, _: &Name, payload: &[u8]) -> bool {
         self.responses += 1;
         let known = known_member(payload).and_then(|answer| answer.member);
-        self.matching +=
-            usize::from(known.is_some_and(|known| SocketAddr::new(known.addr, known.port) == swim.addr));
+        self.matching += usize::from(
+            known.is_some_and(|known| SocketAddr::new(known.addr, known.port) == members.local.addr),
+        );
         false
     }
 
-    fn finish(self: Box<Self>, _: &mut Serf, cx: &mut Context, swim: &mut Swim) {
-        swim.name_vote_running = false;
+    fn finish(self: Box<Self>, _: &mut Serf, cx: &mut Context, cluster: &mut Cluster, _: &mut Swim) {
+        cluster.members.local.end_name_vote();
         let NameVote { responses, matching } = *self;
         if matching < responses / 2 + 1 && !bug!(cx, NeverYields) {
-            swim.lose_own_name(cx);
+            cluster.members.lose_own_name(cx);
             cx.event(Event::NameLost { matching, responses });
         } else {
-            swim.confirm_own_name();
+            cluster.members.confirm_own_name(cx);
         }
     }
 }
@@ -111,15 +113,15 @@ pub(crate) struct RemovalTally {
 }
 
 impl Tally for RemovalTally {
-    fn count(&mut self, _: Time, _: &Swim, from: &Name, payload: &[u8]) -> bool {
+    fn count(&mut self, _: Time, _: &Members, from: &Name, payload: &[u8]) -> bool {
         if let Some(answer) = known_member(payload) {
             self.answers.insert(from.clone(), answer.member.map_or(Status::None, |member| member.status));
         }
         self.answers.len() >= self.expected
     }
 
-    fn finish(self: Box<Self>, serf: &mut Serf, cx: &mut Context, swim: &mut Swim) {
-        serf.on_removal_tally(cx, swim, *self);
+    fn finish(self: Box<Self>, serf: &mut Serf, cx: &mut Context, cluster: &mut Cluster, swim: &mut Swim) {
+        serf.on_removal_tally(cx, cluster, swim, *self);
     }
 }
 

@@ -11,11 +11,11 @@ use crate::interface::event::QueryId;
 use crate::interface::holdings::ResourceUsage;
 use crate::interface::input::StreamId;
 use crate::interface::time::Time;
+use crate::members::member::Status;
+use crate::members::table::{Members, Name};
 use crate::serf::Serf;
-use crate::swim::Swim;
-use crate::swim::joining::streams::Purpose;
-use crate::swim::table::member::Status;
-use crate::swim::table::members::Name;
+use crate::transport::Transport;
+use crate::transport::streams::Purpose;
 
 /// Messages that wait or are under way, at most.
 pub(crate) const TRANSFERS_MAX: usize = 4096;
@@ -107,15 +107,21 @@ impl Serf {
     }
 
     /// Sends a message on a stream, now or when others are done. Without room it is dropped.
-    pub(crate) fn transfer(&mut self, cx: &mut Context, swim: &mut Swim, transfer: Transfer) {
+    pub(crate) fn transfer(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        transport: &mut Transport,
+        transfer: Transfer,
+    ) {
         if !self.large.get_or_insert_default().transfers.push(cx.now, transfer) {
             cx.metrics.broadcasts_dropped += 1;
         }
-        self.send_transfers(cx, swim);
+        self.send_transfers(cx, members, transport);
     }
 
     /// Opens streams for the due transfers.
-    pub(crate) fn send_transfers(&mut self, cx: &mut Context, swim: &mut Swim) {
+    pub(crate) fn send_transfers(&mut self, cx: &mut Context, members: &Members, transport: &mut Transport) {
         let Serf { large: Some(large), open, .. } = self else { return };
         let transfers = &mut large.transfers;
         while transfers.under_way.len() < AT_ONCE_MAX {
@@ -130,9 +136,9 @@ impl Serf {
             if cx.now >= transfer.until || transfer.offer.is_some_and(has_it) {
                 continue;
             }
-            let member = swim.members.get(&transfer.to).filter(|member| member.status == Status::Alive);
+            let member = members.get(&transfer.to).filter(|member| member.status == Status::Alive);
             let Some(addr) = member.map(|member| member.addr()) else { continue };
-            match swim.dial(cx, addr, Purpose::Transfer) {
+            match transport.dial(cx, addr, Purpose::Transfer) {
                 Ok(id) => {
                     transfers.answer_bytes += transfer.answer_len();
                     transfers.under_way.insert(id, transfer);
@@ -148,7 +154,14 @@ impl Serf {
     }
 
     /// The receiver has closed a transfer's stream, or the stream has failed.
-    pub(crate) fn on_transfer_over(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId, failed: bool) {
+    pub(crate) fn on_transfer_over(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        transport: &mut Transport,
+        id: StreamId,
+        failed: bool,
+    ) {
         let Some(large) = &mut self.large else { return };
         let Some(transfer) = large.transfers.under_way.remove(&id) else { return };
         large.transfers.answer_bytes -= transfer.answer_len();
@@ -157,7 +170,7 @@ impl Serf {
         } else if let Some(open) = transfer.query.and_then(|query| self.open.get_mut(&query)) {
             open.unreached.remove(&transfer.to);
         }
-        self.send_transfers(cx, swim);
+        self.send_transfers(cx, members, transport);
         self.release_large();
     }
 }

@@ -9,32 +9,32 @@ use bytes::Bytes;
 use crate::context::Context;
 use crate::interface::event::MemberEventKind;
 use crate::interface::lamport::LamportTime;
+use crate::members::member::{Identity, Member, State, Status, Versions};
+use crate::members::table::Members;
 use crate::serf::Serf;
 use crate::serf::members::intent::IntentKind;
-use crate::swim::Swim;
 use crate::swim::claims::admission::allowed;
-use crate::swim::table::member::{Identity, Member, State, Status, Versions};
 
 impl Serf {
     /// Adds the members that only the snapshot knows to the view, as failed.
-    pub(crate) fn report_missing(&mut self, cx: &mut Context, swim: &mut Swim) {
+    pub(crate) fn report_missing(&mut self, cx: &mut Context, members: &mut Members) {
         let Some(snapshot) = self.snapshot.as_ref().filter(|_| !self.leaving.is_leaving()) else { return };
         for (name, addr) in snapshot.members().clone() {
-            if let Some(member) = swim.members.get(&name).cloned() {
+            if let Some(member) = members.get(&name).cloned() {
                 // A peer has told of its departure, but the last thing that the application heard was its join.
-                match (swim.members.mark_reported(&name), member.status) {
+                match (members.mark_reported(&name), member.status) {
                     (true, Status::Failed) => self.report_failure(cx, member),
-                    (true, _) => self.snapshot_member(cx, swim, MemberEventKind::Leave, &member),
+                    (true, _) => self.snapshot_member(cx, members, MemberEventKind::Leave, &member),
                     (false, _) => {}
                 }
                 continue;
             }
-            if swim.members.len() >= cx.config.members.max {
+            if members.len() >= cx.config.members.max {
                 continue;
             }
             let versions = Versions::ours(cx.config.protocol);
             let member = Member {
-                hash: swim.members.hash(&name),
+                hash: members.hash(&name),
                 identity: Arc::new(Identity::new(name.clone(), addr, Bytes::new(), versions)),
                 status: Status::None,
                 status_ltime: LamportTime(0),
@@ -46,14 +46,14 @@ impl Serf {
             let has_left =
                 intent.is_some_and(|it| it.kind == IntentKind::Leave) || self.pruned(&name).is_some();
             // At the local address it is a former name of this node.
-            if has_left || addr == swim.addr || !allowed(cx, addr) {
-                self.snapshot_member(cx, swim, MemberEventKind::Leave, &member);
+            if has_left || addr == members.local.addr || !allowed(cx, addr) {
+                self.snapshot_member(cx, members, MemberEventKind::Leave, &member);
                 continue;
             }
             let ltime = intent.map_or(LamportTime(0), |it| it.ltime);
-            let member = self.set_status(cx, swim, &member, Status::Failed, ltime);
+            let member = self.set_status(cx, members, &member, Status::Failed, ltime);
             // It may have crashed together with this node.
-            swim.members.mark_departed(&name, cx.now, false, Some(cx.now));
+            members.mark_departed(&name, cx.now, false, Some(cx.now));
             self.report_failure(cx, member);
         }
     }

@@ -8,11 +8,11 @@ use crate::context::timers::Tick;
 use crate::interface::event::MemberEventKind;
 use crate::interface::output::Output;
 use crate::interface::time::Time;
+use crate::members::member::Member;
+use crate::members::table::Members;
 use crate::serf::Serf;
 use crate::serf::restart::restore::Restored;
 use crate::serf::restart::snapshot::Snapshot;
-use crate::swim::Swim;
-use crate::swim::table::member::Member;
 
 impl Serf {
     /// Advances the clocks past the snapshot's times, and treats earlier messages as old
@@ -52,7 +52,7 @@ impl Serf {
     pub(crate) fn snapshot_member(
         &mut self,
         cx: &mut Context,
-        swim: &Swim,
+        members: &Members,
         kind: MemberEventKind,
         member: &Member,
     ) {
@@ -60,10 +60,10 @@ impl Serf {
         let Some(snapshot) = &mut self.snapshot else { return };
         let recorded = snapshot.members().get(member.name()).copied();
         match kind {
-            MemberEventKind::Join if *member.name() != *swim.me => {
+            MemberEventKind::Join if *member.name() != *members.local.name => {
                 snapshot.joined(now, clock, &member.identity.name, member.addr());
             }
-            MemberEventKind::Join => snapshot.joined(now, clock, &swim.me, swim.addr),
+            MemberEventKind::Join => snapshot.joined(now, clock, &members.local.name, members.local.addr),
             MemberEventKind::Leave | MemberEventKind::Failed => snapshot.gone(now, clock, member.name()),
             MemberEventKind::Update if recorded.is_some_and(|addr| addr != member.addr()) => {
                 snapshot.joined(now, clock, &member.identity.name, member.addr());

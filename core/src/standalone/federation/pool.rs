@@ -23,7 +23,7 @@ use core::time::Duration;
 use crate::collections::hash;
 use crate::config::Config;
 use crate::interface::view::View;
-use crate::swim::table::member::{Member, Status};
+use crate::members::member::{Member, Status};
 
 /// The tag in which a gateway lists the gateways of its cluster.
 pub const PEERS_TAG: &str = "gateways";

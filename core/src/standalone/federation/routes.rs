@@ -17,10 +17,10 @@ use core::time::Duration;
 use super::pool::{PEERS_MAX, confirmed, datacenter_of, is_datacenter};
 use super::reading::BorderError;
 use crate::interface::view::View;
+use crate::members::member::{Member, Status};
 use crate::node::Node;
 use crate::registry::catalog::Catalog;
 use crate::registry::service::{Meta, Service, Text};
-use crate::swim::table::member::{Member, Status};
 
 /// Name and ID of the reserved service instance with which a gateway announces itself to the local cluster.
 pub const GATEWAY_SERVICE: &str = "tidings-gateway";

@@ -10,10 +10,12 @@
 
 use crate::context::Context;
 use crate::context::timers::Key;
+use crate::members::claim::AliveClaim;
+use crate::members::member::{Member, State};
+use crate::members::table::Members;
 use crate::swim::Swim;
 use crate::swim::claims::address_conflict::Holder;
-use crate::swim::table::claim::AliveClaim;
-use crate::swim::table::member::{Member, State};
+use crate::transport::Transport;
 
 /// The verdict on a claim of a member's name at another address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,18 +36,20 @@ impl Swim {
     pub(crate) fn takeover(
         &mut self,
         cx: &mut Context,
+        members: &mut Members,
+        transport: &mut Transport,
         member: &Member,
         claim: &AliveClaim<'_>,
     ) -> AddressChange {
         let newer = claim.incarnation > member.incarnation;
-        let about_us = *claim.name == *self.me;
+        let about_us = *claim.name == *members.local.name;
         if !about_us && !newer && cx.timers.is_set(&taken_over(member)) {
             return AddressChange::Outdated;
         }
-        if self.is_free(cx, member) {
+        if is_free(cx, members, member) {
             return AddressChange::Valid;
         }
-        match self.ping_holder(cx, member, claim) {
+        match self.ping_holder(cx, members, transport, member, claim) {
             Holder::Silent if newer || about_us => AddressChange::Valid,
             // The member will raise its incarnation once it learns the old one.
             Holder::Silent => AddressChange::Outdated,
@@ -53,26 +57,25 @@ impl Swim {
             Holder::Unknown => AddressChange::Conflict,
         }
     }
-
-    /// Whether any address may claim the member's name.
-    fn is_free(&self, cx: &Context, member: &Member) -> bool {
-        let reclaim = cx.config.members.dead_reclaim;
-        match member.state {
-            State::Left => true,
-            State::Dead if !reclaim.is_zero() => self
-                .members
-                .departed(member.name())
-                .is_some_and(|departed| cx.now.since(departed.since) > reclaim),
-            _ => false,
-        }
-    }
-
-    /// Requires a higher incarnation for the name's next move, for as long as SWIM remembers departed members.
-    pub(crate) fn forbid_repeat(&self, cx: &mut Context, member: &Member) {
-        cx.timers.set(taken_over(member), cx.now + cx.config.gossip.to_the_dead);
-    }
 }
 
 fn taken_over(member: &Member) -> Key {
     Key::AddressChanged(member.identity.name.clone())
+}
+
+/// Whether any address may claim the member's name.
+fn is_free(cx: &Context, members: &Members, member: &Member) -> bool {
+    let reclaim = cx.config.members.dead_reclaim;
+    match member.state {
+        State::Left => true,
+        State::Dead if !reclaim.is_zero() => {
+            members.departed(member.name()).is_some_and(|departed| cx.now.since(departed.since) > reclaim)
+        }
+        _ => false,
+    }
+}
+
+/// Requires a higher incarnation for the name's next move, for as long as SWIM remembers departed members.
+pub(crate) fn forbid_repeat(cx: &mut Context, member: &Member) {
+    cx.timers.set(taken_over(member), cx.now + cx.config.gossip.to_the_dead);
 }

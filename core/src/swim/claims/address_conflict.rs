@@ -13,15 +13,18 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
+use crate::cluster::Cluster;
+use crate::context::notice::Notice;
 use crate::context::timers::Key;
 use crate::context::{Context, release_if_empty};
 use crate::interface::event::Event;
 use crate::interface::time::Time;
 use crate::interface::trace::Decision;
-use crate::swim::table::claim::AliveClaim;
-use crate::swim::table::member::{Identity, Incarnation, Member, Versions};
-use crate::swim::table::members::Name;
-use crate::swim::{Notice, Swim};
+use crate::members::claim::AliveClaim;
+use crate::members::member::{Identity, Incarnation, Member, Versions};
+use crate::members::table::{Members, Name};
+use crate::swim::Swim;
+use crate::transport::Transport;
 use crate::wire::message::{Alive, Ping, Source};
 
 /// Limit of names checked at a time. Further claims count as conflicts.
@@ -57,7 +60,7 @@ struct AddressConflict {
 
 /// A claim that is merged again after the pings.
 #[derive(Clone, Debug)]
-pub(super) struct Claim {
+pub(in crate::swim) struct Claim {
     addr: SocketAddr,
     incarnation: Incarnation,
     meta: Bytes,
@@ -119,18 +122,20 @@ fn gap(cx: &Context) -> Duration {
 
 impl Swim {
     /// Whether this node is checking if another live member has its name.
-    pub(crate) fn is_name_contested(&self) -> bool {
-        self.conflicts.is_pinged(&self.me)
+    pub(crate) fn is_name_contested(&self, members: &Members) -> bool {
+        self.conflicts.is_pinged(&members.local.name)
     }
 
     /// Returns the state of the name's old address, and starts to ping it if that is unknown.
     pub(crate) fn ping_holder(
         &mut self,
         cx: &mut Context,
+        members: &mut Members,
+        transport: &mut Transport,
         member: &Member,
         claim: &AliveClaim<'_>,
     ) -> Holder {
-        let about_us = *claim.name == *self.me;
+        let about_us = *claim.name == *members.local.name;
         let pinged = if about_us { claim.addr } else { member.addr() };
         if let Some(conflict) =
             self.conflicts.0.get_mut(claim.name).filter(|conflict| conflict.pinged == pinged)
@@ -141,9 +146,9 @@ impl Swim {
             return if conflict.silent { Holder::Silent } else { Holder::Pinged };
         }
         if about_us {
-            self.own_name.on_rival(cx, Claim::of(claim));
+            self.on_rival(cx, members, Claim::of(claim));
         }
-        if self.conflicts.len() >= CONFLICTS_MAX || self.leaving {
+        if self.conflicts.len() >= CONFLICTS_MAX || members.local.is_leaving() {
             return Holder::Unknown;
         }
         let name = member.identity.name.clone();
@@ -160,79 +165,89 @@ impl Swim {
             claim: Claim::of(claim),
         };
         self.conflicts.0.insert(name.clone(), conflict);
-        self.send_conflict_ping(cx, &name);
+        self.send_conflict_ping(cx, members, transport, &name);
         Holder::Pinged
     }
 
     /// Pings the address that had the name.
-    fn send_conflict_ping(&mut self, cx: &mut Context, name: &Name) {
+    fn send_conflict_ping(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        transport: &mut Transport,
+        name: &Name,
+    ) {
         let Some(conflict) = self.conflicts.0.get_mut(name) else { return };
         conflict.pings += 1;
-        conflict.sent += u32::from(!self.stall.is_stalled());
+        conflict.sent += u32::from(!transport.stall.is_stalled());
         conflict.due = cx.now + if conflict.pings < PINGS { gap(cx) } else { 2 * gap(cx) };
         cx.timers.set(Key::AddressConflict(name.clone()), conflict.due);
-        let claim = if **name == *self.me {
-            self.members.get(name).map(Claim::held)
+        let claim = if **name == *members.local.name {
+            members.get(name).map(Claim::held)
         } else {
             Some(conflict.claim.clone())
         };
         let Some(Claim { addr, incarnation, meta, versions }) = claim else { return };
         let (addr, port, versions) = (addr.ip(), addr.port(), Some(versions));
         let claim = Alive { node: name, addr, port, incarnation, meta: &meta, versions };
-        let ping = Ping { node: name, seq: conflict.seq, source: Source::new(self.addr, &self.me) };
-        let parts = self.packets.begin();
+        let ping = Ping {
+            node: name,
+            seq: conflict.seq,
+            source: Source::new(members.local.addr, &members.local.name),
+        };
+        let parts = transport.packets.begin();
         parts.push_with(|out| claim.encode(out));
         parts.push_with(|out| ping.encode(out));
-        self.packets.finish(cx, conflict.pinged, false);
+        transport.packets.finish(cx, conflict.pinged, false);
     }
 
     /// Takes the next step of an address conflict.
-    pub(crate) fn on_address_conflict_due(&mut self, cx: &mut Context, name: &Name) {
+    pub(crate) fn on_address_conflict_due(&mut self, cx: &mut Context, cluster: &mut Cluster, name: &Name) {
         let Some(conflict) = self.conflicts.0.get_mut(name) else { return };
         if conflict.silent {
             self.conflicts.0.remove(name);
-            self.notices.push(Notice::ConflictResolved(name.clone()));
+            cx.notices.push(Notice::ConflictResolved(name.clone()));
             return;
         }
-        if self.stall.is_stalled() || cx.now.since(conflict.due) > gap(cx) {
+        if cluster.transport.stall.is_stalled() || cx.now.since(conflict.due) > gap(cx) {
             // This node was paused or could not send, so its pings do not count.
             conflict.pings = 0;
         }
         if conflict.pings < PINGS && conflict.sent < PINGS_MAX {
-            return self.send_conflict_ping(cx, name);
+            return self.send_conflict_ping(cx, &cluster.members, &mut cluster.transport, name);
         }
         conflict.silent = true;
         // For as long as other members may repeat the old address.
         cx.timers.set(Key::AddressConflict(name.clone()), cx.now + cx.config.gossip.to_the_dead);
         let (addr, claim) = (conflict.pinged, conflict.claim.clone());
         cx.trace(|| Decision::Silent { member: name.clone(), addr });
-        self.merge_alive(cx, claim.addr, &claim.about(name));
-        if *name == self.me {
-            self.confirm_own_name();
+        self.merge_alive(cx, cluster, claim.addr, &claim.about(name));
+        if *name == cluster.members.local.name {
+            cluster.members.confirm_own_name(cx);
         }
     }
 
     /// Records that a name has moved to another address.
-    pub(crate) fn name_moved(&mut self, name: &Name) {
+    pub(crate) fn name_moved(&mut self, cx: &mut Context, name: &Name) {
         if let Some(conflict) = self.conflicts.0.get_mut(name) {
             conflict.moved = true;
-            self.notices.push(Notice::ConflictResolved(name.clone()));
+            cx.notices.push(Notice::ConflictResolved(name.clone()));
         }
     }
 
     /// Reports a conflict if the ack is from a name's old address: both nodes are alive.
-    pub(crate) fn on_holder_ack(&mut self, cx: &mut Context, seq: u32) {
+    pub(crate) fn on_holder_ack(&mut self, cx: &mut Context, members: &Members, seq: u32) {
         let pinged = |(_, conflict): &(&Name, &AddressConflict)| conflict.seq == seq && !conflict.silent;
         let Some(name) = self.conflicts.0.iter().find(pinged).map(|(name, _)| name.clone()) else { return };
         let Some(conflict) = self.end_conflict(cx, &name) else { return };
-        let Some(existing) = self.members.known(&name).cloned() else { return };
+        let Some(existing) = members.known(&name).cloned() else { return };
         cx.event(Event::Conflict { existing, addr: conflict.claim.addr });
-        if *name == *self.me {
-            self.notices.push(Notice::OwnNameClaimed);
+        if *name == *members.local.name {
+            cx.notices.push(Notice::OwnNameClaimed);
         } else {
-            self.notices.push(Notice::DuplicateFound(name.clone()));
+            cx.notices.push(Notice::DuplicateFound(name.clone()));
         }
-        self.notices.push(Notice::ConflictResolved(name));
+        cx.notices.push(Notice::ConflictResolved(name));
     }
 
     fn end_conflict(&mut self, cx: &mut Context, name: &Name) -> Option<AddressConflict> {

@@ -7,59 +7,11 @@ use crate::config::valid_name;
 use crate::context::Context;
 use crate::interface::error::Refusal;
 use crate::interface::trace::Cause;
-use crate::swim::Swim;
+use crate::members::claim::AliveClaim;
+use crate::members::member::Incarnation;
+use crate::members::meta::foreign_datacenter;
+use crate::members::table::Members;
 use crate::swim::claims::incarnation_limit;
-use crate::swim::table::claim::AliveClaim;
-use crate::swim::table::member::Incarnation;
-use crate::swim::table::meta::foreign_datacenter;
-
-impl Swim {
-    /// Whether versions, name and address of a claim are allowed, and the table has room for it.
-    pub(super) fn admit(&self, cx: &Context, claim: &AliveClaim<'_>) -> Result<(), Refusal> {
-        if !claim.versions.are_consistent() {
-            return Err(Refusal::Version { node: claim.name.to_string() });
-        }
-        if claim.name.is_empty() {
-            return Err(Refusal::Other("a member without a name"));
-        }
-        if cx.config.members.validate_names && !valid_name(claim.name) {
-            return Err(Refusal::Other("a member's name contains invalid characters"));
-        }
-        datacenter_refusal(cx, claim.name, claim.meta).map_or(Ok(()), Err)?;
-        if !allowed(cx, claim.addr) {
-            return Err(Refusal::NotAllowed(claim.addr.ip()));
-        }
-        if self.members.len() >= cx.config.members.max && self.members.get(claim.name).is_none() {
-            return Err(Refusal::Full("the table of members"));
-        }
-        Ok(())
-    }
-
-    /// Whether a member that has already departed may enter the table. The last eighth is left for live members.
-    pub(crate) fn admits_departed(&self, cx: &Context, claim: &AliveClaim<'_>) -> bool {
-        let (max, incarnation) = (cx.config.members.max, claim.incarnation);
-        self.members.len() < max - max.div_ceil(8)
-            && incarnation > 0
-            && incarnation_limit::accepted_incarnation(|| 0, incarnation) == Some(incarnation)
-            && self.admit(cx, claim).is_ok()
-    }
-
-    /// The incarnation at which a claim is accepted; refuses the claim if there is none.
-    pub(super) fn admit_incarnation(
-        &self,
-        cx: &mut Context,
-        name: &str,
-        claimed: Incarnation,
-    ) -> Option<Incarnation> {
-        let held = || self.members.get(name).map_or(0, |member| member.incarnation);
-        let accepted = incarnation_limit::accepted_incarnation(held, claimed);
-        if let (None, Cause::Packet(source) | Cause::Stream(source)) = (accepted, &cx.cause) {
-            let source = *source;
-            cx.refuse(source, Refusal::Other("an implausible incarnation number"));
-        }
-        accepted
-    }
-}
 
 /// The refusal for a member whose meta names another datacenter.
 pub(crate) fn datacenter_refusal(cx: &Context, name: &str, meta: &[u8]) -> Option<Refusal> {
@@ -86,4 +38,50 @@ fn within(ip: core::net::IpAddr, network: core::net::IpAddr, bits: u8) -> bool {
         }
         _ => false,
     }
+}
+
+/// Whether versions, name and address of a claim are allowed, and the table has room for it.
+pub(super) fn admit(cx: &Context, members: &Members, claim: &AliveClaim<'_>) -> Result<(), Refusal> {
+    if !claim.versions.are_consistent() {
+        return Err(Refusal::Version { node: claim.name.to_string() });
+    }
+    if claim.name.is_empty() {
+        return Err(Refusal::Other("a member without a name"));
+    }
+    if cx.config.members.validate_names && !valid_name(claim.name) {
+        return Err(Refusal::Other("a member's name contains invalid characters"));
+    }
+    datacenter_refusal(cx, claim.name, claim.meta).map_or(Ok(()), Err)?;
+    if !allowed(cx, claim.addr) {
+        return Err(Refusal::NotAllowed(claim.addr.ip()));
+    }
+    if members.len() >= cx.config.members.max && members.get(claim.name).is_none() {
+        return Err(Refusal::Full("the table of members"));
+    }
+    Ok(())
+}
+
+/// Whether a member that has already departed may enter the table. The last eighth is left for live members.
+pub(crate) fn admits_departed(cx: &Context, members: &Members, claim: &AliveClaim<'_>) -> bool {
+    let (max, incarnation) = (cx.config.members.max, claim.incarnation);
+    members.len() < max - max.div_ceil(8)
+        && incarnation > 0
+        && incarnation_limit::accepted_incarnation(|| 0, incarnation) == Some(incarnation)
+        && admit(cx, members, claim).is_ok()
+}
+
+/// The incarnation at which a claim is accepted; refuses the claim if there is none.
+pub(super) fn admit_incarnation(
+    cx: &mut Context,
+    members: &Members,
+    name: &str,
+    claimed: Incarnation,
+) -> Option<Incarnation> {
+    let held = || members.get(name).map_or(0, |member| member.incarnation);
+    let accepted = incarnation_limit::accepted_incarnation(held, claimed);
+    if let (None, Cause::Packet(source) | Cause::Stream(source)) = (accepted, &cx.cause) {
+        let source = *source;
+        cx.refuse(source, Refusal::Other("an implausible incarnation number"));
+    }
+    accepted
 }

@@ -1,6 +1,6 @@
 //! Bounds accepted incarnations, so that a member can always refute a forged one.
 
-use crate::swim::table::member::Incarnation;
+use crate::members::member::Incarnation;
 
 /// The highest incarnation that is always accepted: half the range. A member adds one per accusation, so a higher one
 /// is an error, an attack, or the refutation of an attack.

@@ -10,14 +10,16 @@
 //! | `own_failures.rs` | how a member learns that it was declared failed |
 //! | `address_change.rs` | whether a name may move to another address |
 //! | `address_conflict.rs` | pinging the old address to decide that |
-//! | `own_name.rs` | whether this node may publish under a name that another address claims |
+//! | `announce.rs` | gossiping an accepted claim |
+//! | `own_name.rs` | testing another address that claims this node's name |
 
 mod address_change;
 pub(super) mod address_conflict;
 pub(crate) mod admission;
+pub(super) mod announce;
 mod incarnation_limit;
 pub(crate) mod merge;
 pub(super) mod own_failures;
 pub(crate) mod own_name;
 mod precedence;
-pub(super) mod refutations;
+pub(crate) mod refutations;

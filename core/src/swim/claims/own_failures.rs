@@ -7,9 +7,11 @@ use crate::context::Context;
 use crate::interface::event::Event;
 use crate::interface::time::Time;
 use crate::interface::trace::Cause;
+use crate::members::claim::{Accusation, AliveClaim};
+use crate::members::member::{Incarnation, Member, State, Status};
+use crate::members::table::Members;
 use crate::swim::Swim;
-use crate::swim::table::claim::{Accusation, AliveClaim};
-use crate::swim::table::member::{Incarnation, Member, State, Status};
+use crate::transport::Transport;
 use crate::wire::member::CRC_SINCE;
 use crate::wire::message::Dead;
 
@@ -42,8 +44,14 @@ impl OwnFailures {
 
 impl Swim {
     /// Reports an accusation if it declares this run of this node dead, even one that is refuted already.
-    pub(crate) fn on_accusation(&mut self, cx: &mut Context, accusation: &Accusation<'_>, state: State) {
-        if *accusation.node != *self.me || self.leaving {
+    pub(crate) fn on_accusation(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        accusation: &Accusation<'_>,
+        state: State,
+    ) {
+        if *accusation.node != *members.local.name || members.local.is_leaving() {
             return;
         }
         let (failures, incarnation) = (&mut self.own_failures, accusation.incarnation);
@@ -55,30 +63,36 @@ impl Swim {
             cx.event(Event::DeclaredFailed {});
         }
     }
+}
 
-    /// Sends a failed member that is back the dead message that it may never have received.
-    pub(super) fn notify_of_failure(&mut self, cx: &mut Context, before: &Member, claim: &AliveClaim<'_>) {
-        let is_forgotten = before.state == State::Forgotten && before.status == Status::Failed;
-        let is_due = match cx.cause {
-            // It may have refuted a mere suspicion, which ends the gossip of its failure. Serf ignores the answer.
-            Cause::Packet(from) => {
-                (before.state == State::Dead || is_forgotten)
-                    && from == claim.addr
-                    && claim.incarnation > before.incarnation
-            }
-            // After a long partition no state lists it as dead. It may have to refute this, which Serf members are spared.
-            Cause::Stream(_) => {
-                is_forgotten
-                    && claim.incarnation >= before.incarnation
-                    && claim.matches(&before.identity)
-                    && (before.identity.on_rings() || before.identity.keeps_registry())
-            }
-            _ => false,
-        };
-        if is_due {
-            let dead = Dead { node: claim.name, from: &self.me, incarnation: before.incarnation };
-            self.packets.begin().push_with(|out| dead.encode(out));
-            self.packets.finish(cx, claim.addr, claim.versions.protocol_max >= CRC_SINCE);
+/// Sends a failed member that is back the dead message that it may never have received.
+pub(super) fn notify_of_failure(
+    cx: &mut Context,
+    members: &Members,
+    transport: &mut Transport,
+    before: &Member,
+    claim: &AliveClaim<'_>,
+) {
+    let is_forgotten = before.state == State::Forgotten && before.status == Status::Failed;
+    let is_due = match cx.cause {
+        // It may have refuted a mere suspicion, which ends the gossip of its failure. Serf ignores the answer.
+        Cause::Packet(from) => {
+            (before.state == State::Dead || is_forgotten)
+                && from == claim.addr
+                && claim.incarnation > before.incarnation
         }
+        // After a long partition no state lists it as dead. It may have to refute this, which Serf members are spared.
+        Cause::Stream(_) => {
+            is_forgotten
+                && claim.incarnation >= before.incarnation
+                && claim.matches(&before.identity)
+                && (before.identity.on_rings() || before.identity.keeps_registry())
+        }
+        _ => false,
+    };
+    if is_due {
+        let dead = Dead { node: claim.name, from: &members.local.name, incarnation: before.incarnation };
+        transport.packets.begin().push_with(|out| dead.encode(out));
+        transport.packets.finish(cx, claim.addr, claim.versions.protocol_max >= CRC_SINCE);
     }
 }

@@ -8,7 +8,7 @@
 //!
 //! Only the member itself issues incarnations, so only it can refute an accusation.
 
-use crate::swim::table::member::{Incarnation, State};
+use crate::members::member::{Incarnation, State};
 
 /// A member's claimed or known state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

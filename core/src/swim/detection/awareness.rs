@@ -6,7 +6,7 @@ use core::time::Duration;
 
 use crate::context::Context;
 use crate::interface::trace::Decision;
-use crate::swim::table::members::Name;
+use crate::members::table::Name;
 
 /// The health score: 0 is best; it never reaches [`Awareness::max`](crate::config::Awareness::max).
 ///

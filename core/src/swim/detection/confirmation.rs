@@ -5,11 +5,11 @@ use crate::collections::hash;
 use crate::context::Context;
 use crate::context::timers::Tick;
 use crate::interface::trace::Cause;
+use crate::members::member::{Member, State};
+use crate::members::table::{Members, Name};
 use crate::swim::Swim;
 use crate::swim::detection::restart::is_restarting;
 use crate::swim::detection::suspicion::Suspicion;
-use crate::swim::table::member::{Member, State};
-use crate::swim::table::members::Name;
 
 /// Members that confirm a suspicion.
 const CONFIRMERS: usize = 3;
@@ -18,15 +18,15 @@ pub(crate) const QUEUED_MAX: usize = 16;
 
 impl Swim {
     /// Has a suspect probed next, if this node is one of its confirmers.
-    pub(crate) fn queue_confirmation(&mut self, cx: &mut Context, name: &Name) {
-        if !matches!(cx.cause, Cause::Packet(_)) || !self.needs_confirmation(cx, name) {
+    pub(crate) fn queue_confirmation(&mut self, cx: &mut Context, members: &Members, name: &Name) {
+        if !matches!(cx.cause, Cause::Packet(_)) || !self.needs_confirmation(cx, members, name) {
             return;
         }
         if self.probing.current.as_ref().is_some_and(|probe| probe.target.name == *name) {
             return self.try_port_if_closed(cx);
         }
         let queue = &self.probing.suspects;
-        if queue.len() < QUEUED_MAX && !queue.contains(name) && self.is_confirmer(name) {
+        if queue.len() < QUEUED_MAX && !queue.contains(name) && is_confirmer(members, name) {
             self.probing.suspects.push(name.clone());
             if self.probing.current.is_none() {
                 cx.timers.set_tick(Tick::Probe, cx.now);
@@ -35,10 +35,10 @@ impl Swim {
     }
 
     /// Takes the next queued suspect for which this node's accusation would still count.
-    pub(crate) fn next_to_confirm(&mut self, cx: &Context) -> Option<Member> {
+    pub(crate) fn next_to_confirm(&mut self, cx: &Context, members: &Members) -> Option<Member> {
         while let Some(name) = self.probing.suspects.pop() {
-            if self.needs_confirmation(cx, &name) {
-                return self.members.known(&name).cloned();
+            if self.needs_confirmation(cx, members, &name) {
+                return members.known(&name).cloned();
             }
         }
         None
@@ -54,20 +54,23 @@ impl Swim {
         }
     }
 
-    fn needs_confirmation(&self, cx: &Context, name: &Name) -> bool {
-        let counts = |suspicion: &Suspicion| suspicion.would_confirm(&self.me, suspicion.lacks_witnesses());
-        self.has_fast_detection() && !is_restarting(cx, name) && self.suspicions.get(name).is_some_and(counts)
+    fn needs_confirmation(&self, cx: &Context, members: &Members, name: &Name) -> bool {
+        let counts =
+            |suspicion: &Suspicion| suspicion.would_confirm(&members.local.name, suspicion.lacks_witnesses());
+        members.has_fast_detection()
+            && !is_restarting(cx, name)
+            && self.suspicions.get(name).is_some_and(counts)
     }
+}
 
-    /// Whether this node is among the first alive members in an order that all members share, and that differs for each suspect
-    /// (rendezvous hashing). The search ends at the third member with a lower rank: after `3 ln n` steps on average.
-    fn is_confirmer(&self, suspect: &str) -> bool {
-        let (Some(suspect), Some(me)) = (self.members.known(suspect), self.members.known(&self.me)) else {
-            return false;
-        };
-        let rank = |member: &Member| hash::mix(suspect.identity.ring_hash, member.identity.ring_hash);
-        let own_rank = rank(me);
-        let is_before = |member: &&Member| member.state == State::Alive && rank(member) < own_rank;
-        self.members.trie().iter().filter(is_before).nth(CONFIRMERS - 1).is_none()
-    }
+/// Whether this node is among the first alive members in an order that all members share, and that differs for each suspect
+/// (rendezvous hashing). The search ends at the third member with a lower rank: after `3 ln n` steps on average.
+fn is_confirmer(members: &Members, suspect: &str) -> bool {
+    let (Some(suspect), Some(me)) = (members.known(suspect), members.known(&members.local.name)) else {
+        return false;
+    };
+    let rank = |member: &Member| hash::mix(suspect.identity.ring_hash, member.identity.ring_hash);
+    let own_rank = rank(me);
+    let is_before = |member: &&Member| member.state == State::Alive && rank(member) < own_rank;
+    members.trie().iter().filter(is_before).nth(CONFIRMERS - 1).is_none()
 }

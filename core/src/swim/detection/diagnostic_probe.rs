@@ -15,8 +15,11 @@ use crate::interface::event::QueryId;
 use crate::interface::evidence::{HostNetwork, StreamTrial};
 use crate::interface::output::Output;
 use crate::interface::time::Time;
+use crate::members::member::{Identity, Member, Status};
+use crate::members::table::Members;
 use crate::swim::Swim;
-use crate::swim::table::member::{Identity, Member, Status};
+use crate::swim::detection::probe::suspect_info;
+use crate::transport::Transport;
 use crate::wire::limits::{COMPOUND_PART_OVERHEAD, CRC_OVERHEAD};
 use crate::wire::member::{CRC_SINCE, STREAM_PING_SINCE};
 use crate::wire::message::{Ack, Ping, Source, Suspect};
@@ -92,7 +95,13 @@ impl DiagnosticProbe {
 
 impl Swim {
     /// Starts a diagnostic probe unless one is running. Returns whether the query will get the outcome.
-    pub(crate) fn start_diagnostic_probe(&mut self, cx: &mut Context, query: QueryId) -> bool {
+    pub(crate) fn start_diagnostic_probe(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        transport: &mut Transport,
+        query: QueryId,
+    ) -> bool {
         if let Some(probe) = &mut self.diagnostic_probe {
             let has_room = probe.waiting.len() < WAITING_MAX;
             if has_room {
@@ -109,39 +118,23 @@ impl Swim {
             slowest: Duration::ZERO,
             has_pinged: false,
         };
-        let targets = self.to_try(cx).into_iter().map(target).collect();
+        let targets = to_try(cx, members).into_iter().map(target).collect();
         let waiting = [query].into();
         let network = HostNetwork::default();
         let probe = DiagnosticProbe { targets, pings: Vec::new(), round: 0, clock: None, network, waiting };
         self.diagnostic_probe = Some(Box::new(probe));
         cx.outputs.push_back(Output::ReadClock);
-        self.on_diagnostic_probe_due(cx);
+        self.on_diagnostic_probe_due(cx, members, transport);
         true
     }
 
-    /// Selects targets: some from the trouble log, some failed ones, the rest at random.
-    fn to_try(&self, cx: &mut Context) -> Vec<Arc<Identity>> {
-        let me = &self.me;
-        let identity = |member: &Member| member.identity.clone();
-        let troubled = cx.trouble_log.peers().filter_map(|(name, _)| self.members.known(name));
-        let mut chosen: Vec<Arc<Identity>> =
-            troubled.filter(|member| is_tried(member)).take(TROUBLED_MAX).map(identity).collect();
-        let departed =
-            self.members.all_departed().take(DEPARTED_MAX).filter_map(|(name, _)| self.members.get(name));
-        let failed = departed.filter(|member| member.status == Status::Failed);
-        let failed: Vec<_> = failed.map(identity).filter(|it| !has(&chosen, &it.name)).collect();
-        let least = failed.len().min(FAILED_MAX);
-        let count = TARGETS_MAX - least - chosen.len();
-        let others = self
-            .members
-            .random(&mut cx.rng, count, |member| *member.name() != **me && !has(&chosen, member.name()));
-        chosen.extend(others.iter().map(identity));
-        chosen.extend(failed.into_iter().take(TARGETS_MAX - chosen.len()));
-        chosen
-    }
-
     /// Sends the next round, or returns the outcome after the last one.
-    pub(crate) fn on_diagnostic_probe_due(&mut self, cx: &mut Context) -> Option<Box<DiagnosticProbe>> {
+    pub(crate) fn on_diagnostic_probe_due(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        transport: &mut Transport,
+    ) -> Option<Box<DiagnosticProbe>> {
         let mut probe = self.diagnostic_probe.take()?;
         if probe.round == ROUNDS {
             return Some(probe);
@@ -150,13 +143,13 @@ impl Swim {
         for (index, target) in probe.targets.iter_mut().enumerate() {
             for is_full in [false, true] {
                 let seq = self.probing.seq();
-                self.ping_target(cx, &target.identity, seq, is_full);
+                ping_target(cx, members, transport, &target.identity, seq, is_full);
                 probe.pings.push(Sent { seq, target: index, is_full, at: cx.now });
             }
             if probe.round == 0 && target.identity.versions.protocol_max >= STREAM_PING_SINCE {
                 let seq = self.probing.seq();
                 let until = cx.now + gap * (u32::from(ROUNDS) - 1) + timeout;
-                target.on_stream = self.dial_ping(cx, &target.identity, seq, until).map(|_| seq);
+                target.on_stream = transport.dial_ping(cx, &target.identity, seq, until).map(|_| seq);
                 if target.on_stream.is_some() {
                     target.stream = StreamTrial::Silent;
                 }
@@ -167,27 +160,6 @@ impl Swim {
         cx.timers.set(Key::DiagnosticProbe, cx.now + next);
         self.diagnostic_probe = Some(probe);
         None
-    }
-
-    /// Pings a member with nothing else in the packet, or with as much as a packet holds.
-    fn ping_target(&mut self, cx: &mut Context, target: &Identity, seq: u32, is_full: bool) {
-        let (me, node) = (self.me.clone(), &*target.name);
-        let ping = Ping { node, seq, source: Source::new(self.addr, &me) };
-        let room = self.room(cx, CRC_OVERHEAD);
-        let doubted = self.suspect_info(cx, node);
-        let parts = self.packets.begin();
-        parts.push_with(|out| ping.encode(out));
-        if let Some((incarnation, _)) = doubted {
-            parts.push_with(|out| Suspect { node, from: &me, incarnation }.encode(out));
-        }
-        if is_full {
-            // Random, since packets are compressed where that saves bytes.
-            let taken = parts.encoded_len() + 2 * COMPOUND_PART_OVERHEAD + ACK_OVERHEAD;
-            let mut payload = alloc::vec![0; room.saturating_sub(taken)];
-            cx.rng.fill(&mut payload);
-            parts.push_with(|out| Ack { seq: NO_PING, payload: &payload }.encode(out));
-        }
-        self.packets.finish(cx, target.addr, target.versions.protocol_max >= CRC_SINCE);
     }
 
     /// Handles an otherwise unexpected ack; returns whether it belongs to the diagnostic probe.
@@ -229,7 +201,7 @@ impl Swim {
         self.diagnostic_probe.as_ref().map_or(0, |probe| probe.waiting.len())
     }
 
-    fn end_diagnostic_probe_early(&mut self, cx: &mut Context) {
+    fn end_diagnostic_probe_early(&self, cx: &mut Context) {
         if self.diagnostic_probe.as_ref().is_some_and(|probe| probe.is_settled()) {
             cx.timers.set(Key::DiagnosticProbe, cx.now);
         }
@@ -260,4 +232,51 @@ fn has(chosen: &[Arc<Identity>], name: &str) -> bool {
 /// Whether a member from the trouble log should be reachable.
 fn is_tried(member: &Member) -> bool {
     matches!(member.status, Status::Alive | Status::Leaving | Status::Failed)
+}
+
+/// Selects targets: some from the trouble log, some failed ones, the rest at random.
+fn to_try(cx: &mut Context, members: &Members) -> Vec<Arc<Identity>> {
+    let me = &members.local.name;
+    let identity = |member: &Member| member.identity.clone();
+    let troubled = cx.trouble_log.peers().filter_map(|(name, _)| members.known(name));
+    let mut chosen: Vec<Arc<Identity>> =
+        troubled.filter(|member| is_tried(member)).take(TROUBLED_MAX).map(identity).collect();
+    let departed = members.all_departed().take(DEPARTED_MAX).filter_map(|(name, _)| members.get(name));
+    let failed = departed.filter(|member| member.status == Status::Failed);
+    let failed: Vec<_> = failed.map(identity).filter(|it| !has(&chosen, &it.name)).collect();
+    let least = failed.len().min(FAILED_MAX);
+    let count = TARGETS_MAX - least - chosen.len();
+    let others =
+        members.random(&mut cx.rng, count, |member| *member.name() != **me && !has(&chosen, member.name()));
+    chosen.extend(others.iter().map(identity));
+    chosen.extend(failed.into_iter().take(TARGETS_MAX - chosen.len()));
+    chosen
+}
+
+/// Pings a member with nothing else in the packet, or with as much as a packet holds.
+fn ping_target(
+    cx: &mut Context,
+    members: &Members,
+    transport: &mut Transport,
+    target: &Identity,
+    seq: u32,
+    is_full: bool,
+) {
+    let (me, node) = (members.local.name.clone(), &*target.name);
+    let ping = Ping { node, seq, source: Source::new(members.local.addr, &me) };
+    let room = transport.room(cx, CRC_OVERHEAD);
+    let doubted = suspect_info(cx, members, node);
+    let parts = transport.packets.begin();
+    parts.push_with(|out| ping.encode(out));
+    if let Some((incarnation, _)) = doubted {
+        parts.push_with(|out| Suspect { node, from: &me, incarnation }.encode(out));
+    }
+    if is_full {
+        // Random, since packets are compressed where that saves bytes.
+        let taken = parts.encoded_len() + 2 * COMPOUND_PART_OVERHEAD + ACK_OVERHEAD;
+        let mut payload = alloc::vec![0; room.saturating_sub(taken)];
+        cx.rng.fill(&mut payload);
+        parts.push_with(|out| Ack { seq: NO_PING, payload: &payload }.encode(out));
+    }
+    transport.packets.finish(cx, target.addr, target.versions.protocol_max >= CRC_SINCE);
 }

@@ -8,14 +8,16 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::num::NonZeroU16;
 
+use crate::cluster::Cluster;
 use crate::collections::hash;
 use crate::collections::trie::Record as _;
 use crate::context::Context;
 use crate::interface::time::{Time, nanos};
+use crate::members::member::{Identity, Member, State};
+use crate::members::table::{Members, Name};
 use crate::swim::Swim;
-use crate::swim::joining::streams::Purpose;
-use crate::swim::table::member::{Identity, Member, State};
-use crate::swim::table::members::Name;
+use crate::transport::Transport;
+use crate::transport::streams::Purpose;
 use crate::wire::message::{Ping, Source};
 
 /// Maximum number of firewalled members that a node remembers, and of pings that wait for an ack.
@@ -102,18 +104,19 @@ fn push_bounded<T>(list: &mut Vec<T>, item: T) {
 }
 
 impl Swim {
-    /// Whether a closed port counts as evidence of a crash in this cluster.
-    pub(super) fn trusts_closed_ports(&self, cx: &Context) -> bool {
-        self.has_fast_detection() && cx.config.suspicion.closed_port.is_some()
-    }
-
     /// Tests the port of a new ring neighbor at once. Once per push/pull interval it tests the neighbor again, along with
     /// the firewalled members, because firewalls come and go.
-    pub(super) fn test_ports(&mut self, cx: &mut Context, neighbor: &Identity) {
+    pub(super) fn test_ports(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        transport: &mut Transport,
+        neighbor: &Identity,
+    ) {
         let Some(interval) = cx.config.push_pull.interval.map(|interval| nanos(interval).max(1)) else {
             return;
         };
-        if !self.trusts_closed_ports(cx) || !cx.config.probe.stream_fallback {
+        if !trusts_closed_ports(cx, members) || !cx.config.probe.stream_fallback {
             return;
         }
         // The offset keeps members that started together from testing at the same moment.
@@ -126,16 +129,15 @@ impl Swim {
         self.probing.random_port_tests = RANDOM_TESTS;
         // The neighbor must not be the next one to be evicted.
         self.firewalls.renew(&neighbor.name);
-        self.test_port(cx, neighbor);
+        test_port(cx, transport, neighbor);
         let Some(refusals) = self.firewalls.refusals.as_mut().filter(|it| it.tested_in != period) else {
             return;
         };
         refusals.tested_in = period;
-        let members = &self.members;
         refusals.firewalled.retain(|name| members.get(name).is_some_and(Member::live));
         let others = refusals.firewalled.iter().filter(|name| **name != neighbor.name);
         let others: Vec<Member> = others.filter_map(|name| members.get(name).cloned()).collect();
-        others.iter().for_each(|member| self.test_port(cx, &member.identity));
+        others.iter().for_each(|member| test_port(cx, transport, &member.identity));
     }
 
     /// For a node that has been a member for a while: its next port test is the periodic one.
@@ -144,17 +146,17 @@ impl Swim {
     }
 
     /// Tests the port of the round robin's target, if such a test is due.
-    pub(super) fn test_random_port(&mut self, cx: &mut Context, target: &Identity) {
-        if self.probing.random_port_tests > 0 && self.trusts_closed_ports(cx) {
+    pub(super) fn test_random_port(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        transport: &mut Transport,
+        target: &Identity,
+    ) {
+        if self.probing.random_port_tests > 0 && trusts_closed_ports(cx, members) {
             self.probing.random_port_tests -= 1;
-            self.test_port(cx, target);
+            test_port(cx, transport, target);
         }
-    }
-
-    fn test_port(&mut self, cx: &mut Context, member: &Identity) {
-        let until = cx.now + cx.config.probe.interval;
-        // If the stream table is full, the next periodic test makes up for it.
-        let _ = self.dial_until(cx, member.addr, Purpose::PortCheck(member.name.clone()), until);
     }
 
     pub(crate) fn on_port_open(&mut self, name: &str) {
@@ -162,46 +164,57 @@ impl Swim {
     }
 
     /// A periodic push/pull was refused, which is as good as a test.
-    pub(crate) fn on_sync_refused(&mut self, cx: &mut Context, addr: SocketAddr) {
-        if !self.trusts_closed_ports(cx) {
+    pub(crate) fn on_sync_refused(&mut self, cx: &mut Context, cluster: &mut Cluster, addr: SocketAddr) {
+        if !trusts_closed_ports(cx, &cluster.members) {
             return;
         }
-        let member = self.members.trie().iter().find(|member| member.live() && member.addr() == addr);
+        let member = cluster.members.trie().iter().find(|member| member.live() && member.addr() == addr);
         if let Some(name) = member.map(|member| member.identity.name.clone()) {
-            self.on_port_refused(cx, &name);
+            self.on_port_refused(cx, cluster, &name);
         }
     }
 
     /// A member has refused a connection. Pings it, to tell a firewall from a crash.
-    pub(crate) fn on_port_refused(&mut self, cx: &mut Context, name: &Name) {
+    pub(crate) fn on_port_refused(&mut self, cx: &mut Context, cluster: &mut Cluster, name: &Name) {
         if self.firewalls.contains(name) || bug!(cx, OverlooksFirewalls) {
             return;
         }
-        let Some(member) = self.members.known(name).filter(|member| member.state == State::Alive) else {
+        let Some(member) = cluster.members.known(name).filter(|member| member.state == State::Alive) else {
             return;
         };
         let addr = member.addr();
-        if self.members.ring_neighbour().is_some_and(|neighbor| neighbor.identity.name == *name) {
+        if cluster.members.ring_neighbour().is_some_and(|neighbor| neighbor.identity.name == *name) {
             // The ping may get lost, so the test is repeated with the next probe.
             self.probing.port_tested = None;
         }
-        let (seq, me) = (self.probing.seq(), self.me.clone());
+        let (seq, me) = (self.probing.seq(), cluster.members.local.name.clone());
         let pending = PingAfterRefusal { seq, member: name.clone(), until: cx.now + cx.config.probe.timeout };
         push_bounded(&mut self.firewalls.refusals.get_or_insert_default().pings, pending);
-        let ping = Ping { node: name, seq, source: Source::new(self.addr, &me) };
-        self.send(cx, addr, name, |out| ping.encode(out));
+        let ping = Ping { node: name, seq, source: Source::new(cluster.members.local.addr, &me) };
+        cluster.send(cx, addr, name, |out| ping.encode(out));
     }
 
     /// Handles a ping from a member. If its port was just found closed, a firewall must have refused the connection.
     #[inline]
-    pub(super) fn on_sign_of_life(&mut self, cx: &mut Context, name: &str) {
+    pub(super) fn on_sign_of_life(&mut self, cx: &mut Context, cluster: &mut Cluster, name: &str) {
         if let Some(probe) = self.probing.current.as_ref().filter(|probe| probe.is_refused)
             && *probe.target.name == *name
         {
             self.firewalls.insert(&probe.target.name);
         }
         if self.suspicions.len() > 0 && self.suspicions.get(name).is_some_and(|it| it.witnesses() > 0) {
-            self.report_firewall(cx, name);
+            self.report_firewall(cx, cluster, name);
         }
     }
+}
+
+/// Whether a closed port counts as evidence of a crash in this cluster.
+pub(super) fn trusts_closed_ports(cx: &Context, members: &Members) -> bool {
+    members.has_fast_detection() && cx.config.suspicion.closed_port.is_some()
+}
+
+fn test_port(cx: &mut Context, transport: &mut Transport, member: &Identity) {
+    let until = cx.now + cx.config.probe.interval;
+    // If the stream table is full, the next periodic test makes up for it.
+    let _ = transport.dial_until(cx, member.addr, Purpose::PortCheck(member.name.clone()), until);
 }

@@ -6,12 +6,15 @@
 
 use core::time::Duration;
 
+use crate::cluster::Cluster;
 use crate::config::Config;
 use crate::context::Context;
 use crate::context::timers::Key;
 use crate::interface::time::Time;
+use crate::members::table::Members;
 use crate::swim::Swim;
 use crate::swim::detection::suspicion::bounds;
+use crate::transport::Transport;
 
 /// Number of pings that a suspect must ignore after its timeout.
 const PINGS_MIN: u8 = 3;
@@ -78,29 +81,33 @@ impl Swim {
     pub(super) fn advance_grace(
         &mut self,
         cx: &mut Context,
+        cluster: &mut Cluster,
         name: &str,
         has_timed_out: bool,
     ) -> Option<Time> {
         let suspicion = self.suspicions.get(name)?;
-        let stalled_at = self.stall.last_stalled(cx.now)?;
+        let stalled_at = cluster.transport.stall.last_stalled(cx.now)?;
         if stalled_at < suspicion.start() {
-            return self.stall.deaf_until(cx);
+            return cluster.transport.stall.deaf_until(cx);
         }
         let mut grace = suspicion.grace;
-        let end = grace.end.or_else(|| self.grace_end(cx, &grace, stalled_at)).filter(|end| *end > cx.now)?;
+        let end = grace
+            .end
+            .or_else(|| grace_end(cx, &cluster.members, &grace, stalled_at))
+            .filter(|end| *end > cx.now)?;
         let next = if grace.end.is_some() {
             end
-        } else if self.stall.is_stalled() {
+        } else if cluster.transport.stall.is_stalled() {
             grace.is_blocked = has_timed_out;
             end
-        } else if self.is_grace_used_up(cx, &grace) {
+        } else if is_grace_used_up(cx, &cluster.transport, &grace) {
             // The receive buffer may have had no room until now. The short wait also lets this node read what arrived during
             // a pause, because timers run first.
-            self.request_missed_refutation(cx, name);
+            self.request_missed_refutation(cx, cluster, name);
             *grace.end.insert(end.min(cx.now + cx.config.gossip.interval / 2))
         } else {
             if grace.next_ping(&cx.config, has_timed_out) <= cx.now {
-                self.ping_in_grace(cx, name, &mut grace, has_timed_out);
+                self.ping_in_grace(cx, cluster, name, &mut grace, has_timed_out);
             }
             end.min(grace.next_ping(&cx.config, has_timed_out))
         };
@@ -108,27 +115,15 @@ impl Swim {
         Some(next)
     }
 
-    /// When the grace period ends unless this node stalls again.
-    fn grace_end(&self, cx: &Context, grace: &Grace, stalled_at: Time) -> Option<Time> {
-        let hearing = cx.config.suspicion.hearing;
-        if self.has_fast_detection() {
-            return Some(stalled_at + listen_time(&cx.config).max(hearing.unwrap_or_default()));
-        }
-        // Without fast detection, the suspicion waits only for the response to one ping. A ping at the very end of
-        // the stall does not count, because the receive buffer may still have been full.
-        let pinged_at = grace.last_ping.filter(|at| *at > stalled_at).unwrap_or(cx.now);
-        Some((stalled_at + hearing?).max(pinged_at + cx.config.gossip.interval))
-    }
-
-    fn is_grace_used_up(&self, cx: &Context, grace: &Grace) -> bool {
-        // Datagrams are read in order, so an ack for a later ping shows that no response is waiting. So does silence.
-        let is_silent = received(cx) == grace.received;
-        let has_caught_up = self.stall.has_ack_after(grace.seqs[0]) || is_silent || grace.is_upheld;
-        cx.now >= grace.limit(&cx.config) && grace.pings >= if has_caught_up { PINGS_MIN } else { PINGS_MAX }
-    }
-
-    fn ping_in_grace(&mut self, cx: &mut Context, name: &str, grace: &mut Grace, has_timed_out: bool) {
-        self.request_missed_refutation(cx, name);
+    fn ping_in_grace(
+        &mut self,
+        cx: &mut Context,
+        cluster: &mut Cluster,
+        name: &str,
+        grace: &mut Grace,
+        has_timed_out: bool,
+    ) {
+        self.request_missed_refutation(cx, cluster, name);
         (grace.last_ping, grace.received) = (Some(cx.now), received(cx));
         if !has_timed_out {
             return;
@@ -143,19 +138,38 @@ impl Swim {
             }
         }
         if grace.pings >= PINGS_MIN {
-            self.ping_any_member(cx);
+            self.ping_any_member(cx, cluster);
         }
     }
 
     /// Handles [`Input::Stalled`](crate::Input::Stalled).
-    pub(crate) fn set_stalled(&mut self, cx: &mut Context, is_stalled: bool) {
-        if is_stalled == self.stall.is_stalled() {
+    pub(crate) fn set_stalled(&mut self, cx: &mut Context, transport: &mut Transport, is_stalled: bool) {
+        if is_stalled == transport.stall.is_stalled() {
             return;
         }
-        self.stall.set(cx, is_stalled);
+        transport.stall.set(cx, is_stalled);
         // The socket may be blocked again by the time that these timers expire.
         for name in self.suspicions.take_blocked() {
             cx.timers.set(Key::Suspicion(name), cx.now);
         }
     }
+}
+
+/// When the grace period ends unless this node stalls again.
+fn grace_end(cx: &Context, members: &Members, grace: &Grace, stalled_at: Time) -> Option<Time> {
+    let hearing = cx.config.suspicion.hearing;
+    if members.has_fast_detection() {
+        return Some(stalled_at + listen_time(&cx.config).max(hearing.unwrap_or_default()));
+    }
+    // Without fast detection, the suspicion waits only for the response to one ping. A ping at the very end of
+    // the stall does not count, because the receive buffer may still have been full.
+    let pinged_at = grace.last_ping.filter(|at| *at > stalled_at).unwrap_or(cx.now);
+    Some((stalled_at + hearing?).max(pinged_at + cx.config.gossip.interval))
+}
+
+fn is_grace_used_up(cx: &Context, transport: &Transport, grace: &Grace) -> bool {
+    // Datagrams are read in order, so an ack for a later ping shows that no response is waiting. So does silence.
+    let is_silent = received(cx) == grace.received;
+    let has_caught_up = transport.stall.has_ack_after(grace.seqs[0]) || is_silent || grace.is_upheld;
+    cx.now >= grace.limit(&cx.config) && grace.pings >= if has_caught_up { PINGS_MIN } else { PINGS_MAX }
 }

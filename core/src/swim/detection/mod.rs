@@ -3,12 +3,10 @@
 //! | source | contents |
 //! |---|---|
 //! | `probe.rs`, `probe_state.rs` | a probe: ping, indirect ping, TCP fallback, ack and nack |
-//! | `probe_history.rs` | how many recent probes were answered |
 //! | `suspicion.rs`, `suspicion_table.rs` | the time-out of one suspicion; all suspicions and their timers |
 //! | `confirmation.rs` | probing a suspect at once |
 //! | `firewall.rs` | members whose port looks closed while they run |
 //! | `awareness.rs` | local health |
-//! | `stall.rs` | what waits while the socket is blocked |
 //! | `tcp_only.rs` | how a node without UDP learns of failures |
 //! | `grace.rs` | how long stalls may postpone a suspicion |
 //! | `restart.rs` | announced restarts |
@@ -20,10 +18,8 @@ pub(crate) mod diagnostic_probe;
 pub(super) mod firewall;
 mod grace;
 mod probe;
-mod probe_history;
 pub(crate) mod probe_state;
 pub(super) mod restart;
-pub(super) mod stall;
 pub(super) mod suspicion;
 pub(super) mod suspicion_table;
-mod tcp_only;
+pub(super) mod tcp_only;

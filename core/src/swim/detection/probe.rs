@@ -9,18 +9,23 @@ use core::net::SocketAddr;
 
 use smallvec::SmallVec;
 
+use crate::cluster::Cluster;
 use crate::context::Context;
 use crate::context::timers::{Key, Tick};
 use crate::context::trouble_log::ProbeOutcome;
 use crate::interface::error::Refusal;
 use crate::interface::evidence::StreamTrial;
 use crate::interface::trace::{Decision, ProbeResult};
+use crate::members::claim::Accusation;
+use crate::members::member::{Incarnation, Member, State};
+use crate::members::table::{Members, Name};
 use crate::swim::Swim;
+use crate::swim::detection::firewall::trusts_closed_ports;
 use crate::swim::detection::probe_state::{FORWARDS_MAX, ForwardedPing, Probe, RoundTrip};
 use crate::swim::detection::restart::is_restarting;
-use crate::swim::table::claim::Accusation;
-use crate::swim::table::member::{Incarnation, Member, State};
-use crate::swim::table::members::Name;
+use crate::swim::detection::tcp_only::doubt_udp;
+use crate::swim::joining::reconnect::rejoin_if_unknown;
+use crate::transport::Transport;
 use crate::wire::member::{CRC_SINCE, NACK_SINCE, STREAM_PING_SINCE};
 use crate::wire::message::{Ack, Dead, Flag, IndirectPing, Nack, Ping, Source, Suspect};
 
@@ -34,8 +39,8 @@ fn doubt(cx: &Context, member: &Member) -> Option<SuspectInfo> {
 
 impl Swim {
     /// Starts the next probe, unless one is running.
-    pub(crate) fn on_probe_tick(&mut self, cx: &mut Context) {
-        let is_fast = self.has_fast_detection() && self.others_alive();
+    pub(crate) fn on_probe_tick(&mut self, cx: &mut Context, cluster: &mut Cluster) {
+        let is_fast = cluster.members.has_fast_detection() && cluster.members.others_alive();
         let mut next = cx.now + cx.config.probe.interval / if is_fast { 2 } else { 1 };
         if bug!(cx, ProbesAtRandom) {
             (self.probing.current, self.walk) = Default::default();
@@ -47,26 +52,28 @@ impl Swim {
             return;
         }
         cx.timers.set_tick(Tick::Probe, next);
-        if self.leaving {
+        if cluster.members.local.is_leaving() {
             return;
         }
-        if let Some(suspect) = self.next_to_confirm(cx) {
-            self.probe(cx, &suspect, true);
+        if let Some(suspect) = self.next_to_confirm(cx, &cluster.members) {
+            self.probe(cx, cluster, &suspect, true);
             return self.try_port_if_closed(cx);
         }
         self.probing.probed_neighbour = is_fast && !self.probing.probed_neighbour;
         if self.probing.probed_neighbour
-            && let Some(neighbour) = self.members.ring_neighbour()
+            && let Some(neighbour) = cluster.members.ring_neighbour()
         {
-            self.probe(cx, &neighbour, true);
-            self.test_ports(cx, &neighbour.identity);
-        } else if let Some(target) = self.walk.next(&self.members, &mut cx.rng, &self.me) {
-            self.probe(cx, &target, false);
-            self.test_random_port(cx, &target.identity);
+            self.probe(cx, cluster, &neighbour, true);
+            self.test_ports(cx, &cluster.members, &mut cluster.transport, &neighbour.identity);
+        } else if let Some(target) =
+            self.walk.next(&cluster.members, &mut cx.rng, &cluster.members.local.name)
+        {
+            self.probe(cx, cluster, &target, false);
+            self.test_random_port(cx, &cluster.members, &mut cluster.transport, &target.identity);
         }
     }
 
-    fn probe(&mut self, cx: &mut Context, target: &Member, is_extra: bool) {
+    fn probe(&mut self, cx: &mut Context, cluster: &mut Cluster, target: &Member, is_extra: bool) {
         let interval = self.awareness.scale(cx.config.probe.interval);
         let late = if cx.config.awareness.scale_timeout {
             self.awareness.scale(cx.config.probe.timeout)
@@ -96,59 +103,40 @@ impl Swim {
             cx.trace(|| Decision::ExtraProbe { target: target.identity.name.clone() });
         }
         cx.trace(|| Decision::ProbeStarted { target: target.identity.name.clone(), seq });
-        self.ping(cx, target.identity.addr, &target.identity.name, seq, doubt(cx, target));
-    }
-
-    /// Sends a ping, for this node or another. A suspect gets the suspicion in the same packet, so that it can refute
-    /// at once (Lifeguard's buddy system).
-    fn ping(&mut self, cx: &mut Context, to: SocketAddr, node: &str, seq: u32, doubted: Option<SuspectInfo>) {
-        let me = self.me.clone();
-        let ping = Ping { node, seq, source: Source::new(self.addr, &me) };
-        let Some((incarnation, crc)) = doubted else {
-            return self.send(cx, to, node, |out| ping.encode(out));
-        };
-        let suspect = Suspect { node, from: &me, incarnation };
-        let parts = self.packets.begin();
-        parts.push_with(|out| ping.encode(out));
-        parts.push_with(|out| suspect.encode(out));
-        self.packets.finish(cx, to, crc);
+        ping(cx, cluster, target.identity.addr, &target.identity.name, seq, doubt(cx, target));
     }
 
     /// Sends a suspect the suspicion again. If it has refuted while this node was stalled, it repeats the refutation.
-    pub(super) fn request_missed_refutation(&mut self, cx: &mut Context, name: &str) {
-        let Some(member) = self.members.known(name) else { return };
+    pub(super) fn request_missed_refutation(&mut self, cx: &mut Context, cluster: &mut Cluster, name: &str) {
+        let Some(member) = cluster.members.known(name) else { return };
         if let (addr, Some(doubted)) = (member.addr(), doubt(cx, member)) {
             let seq = self.probing.seq();
-            self.ping(cx, addr, name, seq, Some(doubted));
+            ping(cx, cluster, addr, name, seq, Some(doubted));
         }
     }
 
     /// Pings a random alive member, whose ack will show that this node has caught up with its datagrams.
-    pub(super) fn ping_any_member(&mut self, cx: &mut Context) {
-        let me = self.me.clone();
-        for member in self.members.random(&mut cx.rng, 1, |it| it.state == State::Alive && *it.name() != *me)
+    pub(super) fn ping_any_member(&mut self, cx: &mut Context, cluster: &mut Cluster) {
+        let me = cluster.members.local.name.clone();
+        for member in
+            cluster.members.random(&mut cx.rng, 1, |it| it.state == State::Alive && *it.name() != *me)
         {
             let seq = self.probing.seq();
-            self.ping(cx, member.addr(), member.name(), seq, None);
+            ping(cx, cluster, member.addr(), member.name(), seq, None);
         }
     }
 
-    /// The suspicion to send with a ping to this member, if any.
-    pub(crate) fn suspect_info(&self, cx: &Context, node: &str) -> Option<SuspectInfo> {
-        doubt(cx, self.members.known(node)?)
-    }
-
     /// The ack is late: starts indirect probes and a TCP ping.
-    pub(crate) fn on_probe_late(&mut self, cx: &mut Context) {
+    pub(crate) fn on_probe_late(&mut self, cx: &mut Context, cluster: &mut Cluster) {
         // The socket may have been stalled until the probe was over, as in `on_probe_end`.
         let Some(mut probe) = self.probing.current.take() else { return };
         probe.late = true;
-        self.probing.history.timely_acks = 0;
+        cluster.transport.probe_history.timely_acks = 0;
         let (late, seq) = (probe.target.name.clone(), probe.seq);
         cx.trace(|| Decision::ProbeLate { target: late, seq });
-        let me = self.me.clone();
+        let me = cluster.members.local.name.clone();
         let target = probe.target.clone();
-        let helpers = self.members.random(&mut cx.rng, cx.config.probe.indirect_checks, |member| {
+        let helpers = cluster.members.random(&mut cx.rng, cx.config.probe.indirect_checks, |member| {
             member.state == State::Alive && *member.name() != *me && *member.name() != *target.name
         });
         for helper in helpers {
@@ -163,19 +151,19 @@ impl Swim {
                 port: target.addr.port(),
                 seq: probe.seq,
                 nack,
-                source: Source::new(self.addr, &me),
+                source: Source::new(cluster.members.local.addr, &me),
             };
-            self.send(cx, helper.identity.addr, helper.name(), |out| request.encode(out));
+            cluster.send(cx, helper.identity.addr, helper.name(), |out| request.encode(out));
         }
         if cx.config.probe.stream_fallback && target.versions.protocol_max >= STREAM_PING_SINCE {
-            probe.stream = self.dial_ping(cx, &target, probe.seq, probe.deadline);
+            probe.stream = cluster.transport.dial_ping(cx, &target, probe.seq, probe.deadline);
         }
         self.probing.current = Some(probe);
     }
 
     /// The connection for a ping was refused. The probe waits only a moment longer, for an ack through a helper.
-    pub(crate) fn on_ping_refused(&mut self, cx: &mut Context, seq: u32) {
-        let is_evidence = self.trusts_closed_ports(cx);
+    pub(crate) fn on_ping_refused(&mut self, cx: &mut Context, members: &Members, seq: u32) {
+        let is_evidence = trusts_closed_ports(cx, members);
         if let Some(probe) = self.probing.current.as_mut().filter(|probe| probe.seq == seq)
             && is_evidence
             && !is_restarting(cx, &probe.target.name)
@@ -190,15 +178,16 @@ impl Swim {
     }
 
     /// The probe has timed out without an ack by UDP.
-    pub(crate) fn on_probe_end(&mut self, cx: &mut Context) {
+    pub(crate) fn on_probe_end(&mut self, cx: &mut Context, cluster: &mut Cluster) {
         let Some(probe) = self.probing.current.take() else { return };
         if probe.acked_by_stream {
             cx.metrics.probes_by_stream += 1;
-            self.probing.history.tcp_acks = self.probing.history.tcp_acks.saturating_add(1);
-            self.doubt_udp(cx, Some(probe.target.name.clone()));
+            cluster.transport.probe_history.tcp_acks =
+                cluster.transport.probe_history.tcp_acks.saturating_add(1);
+            doubt_udp(cx, &mut cluster.transport, Some(probe.target.name.clone()));
             cx.trouble_log.probed(cx.now, &probe.target.name, ProbeOutcome::ByStream);
             self.awareness.on_success(cx);
-            return self.probe_ended(cx, probe, ProbeResult::AckedByStream);
+            return self.probe_ended(cx, &mut cluster.transport, probe, ProbeResult::AckedByStream);
         }
         cx.metrics.probes_failed += 1;
         cx.trouble_log.probed(cx.now, &probe.target.name, ProbeOutcome::Never);
@@ -207,48 +196,48 @@ impl Swim {
         let nacks = expected - silent.len() as u8;
         let missed = silent.iter().map(|(_, helper)| helper).chain((expected == 0).then_some(&target.name));
         let missed: SmallVec<[Name; 3]> =
-            missed.filter(|name| !self.is_suspected_by_others(name)).cloned().collect();
+            missed.filter(|name| !self.is_suspected_by_others(&cluster.members, name)).cloned().collect();
         // A refusal is an answer, and it came before the nacks were due.
         if !probe.is_refused {
             self.awareness.on_missed(cx, missed.into_iter().map(Some));
         }
         // If every helper is silent too, this node's own UDP may be blocked. Its next targets may not accept TCP either.
         if expected > 1 && nacks == 0 && !probe.is_refused {
-            self.doubt_udp(cx, None);
+            doubt_udp(cx, &mut cluster.transport, None);
         }
         let flag = probe.is_refused.then_some(Flag::Closed);
-        self.probe_ended(cx, probe, ProbeResult::Failed { nacks, expected });
-        let me = self.me.clone();
-        self.apply_suspect(cx, &Accusation { node: &target.name, from: &me, incarnation, flag });
+        self.probe_ended(cx, &mut cluster.transport, probe, ProbeResult::Failed { nacks, expected });
+        let me = cluster.members.local.name.clone();
+        self.apply_suspect(cx, cluster, &Accusation { node: &target.name, from: &me, incarnation, flag });
     }
 
-    fn probe_ended(&mut self, cx: &mut Context, probe: Probe, result: ProbeResult) {
+    fn probe_ended(&self, cx: &mut Context, transport: &mut Transport, probe: Probe, result: ProbeResult) {
         cx.timers.clear_tick(Tick::ProbeLate);
         cx.timers.clear_tick(Tick::ProbeEnd);
         if !self.probing.suspects.is_empty() {
             cx.timers.set_tick(Tick::Probe, cx.now);
         }
         if let Some(stream) = probe.stream {
-            self.drop_stream(cx, stream);
+            transport.drop_stream(cx, stream);
         }
         // Only the round robin is a fair sample of the members.
         if !probe.is_extra {
             let is_answered = !matches!(result, ProbeResult::Failed { .. });
-            self.probing.history.record(cx.now, cx.config.probe.interval, is_answered);
+            transport.probe_history.record(cx.now, cx.config.probe.interval, is_answered);
         }
         cx.trace(|| Decision::ProbeEnded { target: probe.target.name.clone(), seq: probe.seq, result });
     }
 
     /// An ack arrived over TCP, for the running probe or a diagnostic probe.
-    pub(crate) fn on_stream_ack(&mut self, cx: &mut Context, seq: u32) {
-        self.stall.on_ack(seq);
+    pub(crate) fn on_stream_ack(&mut self, cx: &mut Context, transport: &mut Transport, seq: u32) {
+        transport.stall.on_ack(seq);
         match self.probing.current.as_mut().filter(|probe| probe.seq == seq) {
             Some(probe) => {
                 probe.acked_by_stream = true;
                 // Missed messages have stretched this probe, and lookups cannot wait until it ends.
                 if self.awareness.score() > 0 {
                     let peer = probe.target.name.clone();
-                    self.doubt_udp(cx, Some(peer));
+                    doubt_udp(cx, transport, Some(peer));
                 }
             }
             None => self.on_stream_trial(cx, seq, StreamTrial::Answered),
@@ -256,58 +245,46 @@ impl Swim {
     }
 
     /// Answers a ping addressed to this node. The ack carries `payload`.
-    pub(crate) fn on_ping(&mut self, cx: &mut Context, from: SocketAddr, ping: &Ping<'_>, payload: &[u8]) {
-        if !ping.node.is_empty() && *ping.node != *self.me {
-            return cx.refuse(from, self.not_this_node(ping.node));
+    pub(crate) fn on_ping(
+        &mut self,
+        cx: &mut Context,
+        cluster: &mut Cluster,
+        from: SocketAddr,
+        ping: &Ping<'_>,
+        payload: &[u8],
+    ) {
+        if !ping.node.is_empty() && *ping.node != *cluster.members.local.name {
+            return cx.refuse(from, cluster.members.not_this_node(ping.node));
         }
         if self.own_claim_received {
             // The sender is testing whether another node has this name.
             return;
         }
         self.record_ping(cx, ping.source.node);
-        self.on_sign_of_life(cx, ping.source.node);
+        self.on_sign_of_life(cx, cluster, ping.source.node);
         let to = ping.source.socket().unwrap_or(from);
         let ack = Ack { seq: ping.seq, payload };
-        match self.dead_record(cx, ping.source.node) {
-            None => self.send(cx, to, ping.source.node, |out| ack.encode(out)),
+        match dead_record(cx, &cluster.members, ping.source.node) {
+            None => cluster.send(cx, to, ping.source.node, |out| ack.encode(out)),
             Some(member) => {
                 let (node, incarnation) = (member.name(), member.incarnation);
-                let from = if member.state == State::Left { node } else { &*self.me };
-                let parts = self.packets.begin();
+                let from = if member.state == State::Left { node } else { &*cluster.members.local.name };
+                let parts = cluster.transport.packets.begin();
                 parts.push_with(|out| ack.encode(out));
                 parts.push_with(|out| Dead { node, from, incarnation }.encode(out));
-                self.packets.finish(cx, to, member.identity.versions.protocol_max >= CRC_SINCE);
+                cluster.transport.packets.finish(cx, to, member.identity.versions.protocol_max >= CRC_SINCE);
             }
         }
         if !ping.node.is_empty() {
-            self.rejoin_if_unknown(cx, ping.source.node, to);
+            rejoin_if_unknown(cx, &cluster.members, &mut cluster.transport, ping.source.node, to);
         }
-    }
-
-    /// Why a ping for another node came here.
-    pub(crate) fn not_this_node(&self, node: &str) -> Refusal {
-        let shares = |member: &&Member| member.addr() == self.addr;
-        match self.members.known(node).filter(shares) {
-            Some(_) => Refusal::SharedAddress { node: node.into(), addr: self.addr },
-            None => Refusal::WrongNode(node.into()),
-        }
-    }
-
-    /// The record of a ping's sender, if it is dead or left here. The ack carries it, so that the member can refute at
-    /// once. A member that restarted without state needs that: nodes with a higher incarnation ignore its claims, and
-    /// members that left get no gossip. (In memberlist it takes a push/pull.)
-    fn dead_record(&self, cx: &Context, node: &str) -> Option<Member> {
-        if !cx.config.suspicion.buddy {
-            return None;
-        }
-        self.members.departed(node)?;
-        self.members.known(node).filter(|member| matches!(member.state, State::Dead | State::Left)).cloned()
     }
 
     /// Pings a member for another one that cannot reach it.
     pub(crate) fn on_indirect_ping(
         &mut self,
         cx: &mut Context,
+        cluster: &mut Cluster,
         from: SocketAddr,
         request: &IndirectPing<'_>,
     ) {
@@ -320,12 +297,12 @@ impl Swim {
         let until = cx.now + cx.config.probe.timeout;
         self.probing.forwards.insert(seq, ForwardedPing { to, seq: request.seq, nack: request.nack, until });
         cx.timers.set(Key::Forward(seq), cx.now + cx.config.probe.nack_after());
-        let doubted = self.suspect_info(cx, request.node);
-        self.ping(cx, SocketAddr::new(request.target, port), request.node, seq, doubted);
+        let doubted = suspect_info(cx, &cluster.members, request.node);
+        ping(cx, cluster, SocketAddr::new(request.target, port), request.node, seq, doubted);
     }
 
     /// A ping sent for another member has timed out.
-    pub(crate) fn on_forward_over(&mut self, cx: &mut Context, seq: u32) {
+    pub(crate) fn on_forward_over(&mut self, cx: &mut Context, cluster: &mut Cluster, seq: u32) {
         let forward = self.probing.forwards.get_mut(&seq);
         debug_assert!(forward.is_some(), "the deadline of a forwarded ping is cancelled with its ack");
         let Some(forward) = forward else { return };
@@ -337,17 +314,23 @@ impl Swim {
             self.probing.forwards.remove(&seq);
         }
         if nack {
-            self.send(cx, to, "", |out| Nack { seq: their_seq }.encode(out));
+            cluster.send(cx, to, "", |out| Nack { seq: their_seq }.encode(out));
         }
     }
 
     /// Handles an ack for the running probe or a forwarded ping. Returns the round trip if it was measured.
-    pub(crate) fn on_ack(&mut self, cx: &mut Context, from: SocketAddr, seq: u32) -> Option<RoundTrip> {
-        self.stall.on_ack(seq);
+    pub(crate) fn on_ack(
+        &mut self,
+        cx: &mut Context,
+        cluster: &mut Cluster,
+        from: SocketAddr,
+        seq: u32,
+    ) -> Option<RoundTrip> {
+        cluster.transport.stall.on_ack(seq);
         if let Some(probe) = self.probing.current.take_if(|probe| probe.seq == seq) {
             self.awareness.on_success(cx);
             if !probe.late {
-                self.probing.history.on_timely_ack();
+                cluster.transport.probe_history.on_timely_ack();
             }
             if probe.is_refused {
                 self.firewalls.insert(&probe.target.name);
@@ -361,18 +344,18 @@ impl Swim {
             // Coordinates need samples of all members alike.
             let trip = (!probe.late && !probe.is_extra)
                 .then(|| RoundTrip { name: probe.target.name.clone(), time: cx.now.since(probe.sent) });
-            self.probe_ended(cx, probe, ProbeResult::Acked);
+            self.probe_ended(cx, &mut cluster.transport, probe, ProbeResult::Acked);
             return trip;
         }
         let Some(forward) = self.probing.forwards.remove(&seq) else {
             if !self.on_diagnostic_ack(cx, seq) && !self.firewalls.on_ack(cx.now, seq) {
-                self.on_holder_ack(cx, seq);
+                self.on_holder_ack(cx, &cluster.members, seq);
             }
             return None;
         };
         cx.timers.cancel(&Key::Forward(seq));
         let ack = Ack { seq: forward.seq, payload: &[] };
-        self.send(cx, forward.to, "", |out| ack.encode(out));
+        cluster.send(cx, forward.to, "", |out| ack.encode(out));
         None
     }
 
@@ -385,4 +368,42 @@ impl Swim {
             helper.map(|helper| probe.silent.swap_remove(helper));
         }
     }
+}
+
+/// Sends a ping, for this node or another. A suspect gets the suspicion in the same packet, so that it can refute
+/// at once (Lifeguard's buddy system).
+fn ping(
+    cx: &mut Context,
+    cluster: &mut Cluster,
+    to: SocketAddr,
+    node: &str,
+    seq: u32,
+    doubted: Option<SuspectInfo>,
+) {
+    let me = cluster.members.local.name.clone();
+    let ping = Ping { node, seq, source: Source::new(cluster.members.local.addr, &me) };
+    let Some((incarnation, crc)) = doubted else {
+        return cluster.send(cx, to, node, |out| ping.encode(out));
+    };
+    let suspect = Suspect { node, from: &me, incarnation };
+    let parts = cluster.transport.packets.begin();
+    parts.push_with(|out| ping.encode(out));
+    parts.push_with(|out| suspect.encode(out));
+    cluster.transport.packets.finish(cx, to, crc);
+}
+
+/// The suspicion to send with a ping to this member, if any.
+pub(crate) fn suspect_info(cx: &Context, members: &Members, node: &str) -> Option<SuspectInfo> {
+    doubt(cx, members.known(node)?)
+}
+
+/// The record of a ping's sender, if it is dead or left here. The ack carries it, so that the member can refute at
+/// once. A member that restarted without state needs that: nodes with a higher incarnation ignore its claims, and
+/// members that left get no gossip. (In memberlist it takes a push/pull.)
+fn dead_record(cx: &Context, members: &Members, node: &str) -> Option<Member> {
+    if !cx.config.suspicion.buddy {
+        return None;
+    }
+    members.departed(node)?;
+    members.known(node).filter(|member| matches!(member.state, State::Dead | State::Left)).cloned()
 }

@@ -10,9 +10,8 @@ use core::time::Duration;
 use crate::context::release_if_empty;
 use crate::interface::input::StreamId;
 use crate::interface::time::Time;
-use crate::swim::detection::probe_history::ProbeHistory;
-use crate::swim::table::member::{Identity, Incarnation};
-use crate::swim::table::members::Name;
+use crate::members::member::{Identity, Incarnation};
+use crate::members::table::Name;
 
 /// Pings sent for others and not yet answered, at most; a flood of requests beyond is refused.
 pub(crate) const FORWARDS_MAX: usize = 1024;
@@ -61,7 +60,6 @@ pub(crate) struct ProbeState {
     pub(crate) port_tested: Option<NonZeroU16>,
     /// How many of the next round robin targets get a port test.
     pub(crate) random_port_tests: u8,
-    pub(crate) history: ProbeHistory,
     /// Suspects that this node has to confirm.
     pub(crate) suspects: Vec<Name>,
     pub(crate) forwards: BTreeMap<u32, ForwardedPing>,

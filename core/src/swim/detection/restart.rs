@@ -5,21 +5,22 @@
 
 use core::time::Duration;
 
+use crate::cluster::Cluster;
 use crate::context::Context;
 use crate::context::timers::Key;
+use crate::members::table::Name;
 use crate::swim::Swim;
-use crate::swim::table::members::Name;
 
 /// For so long after an announcement fast detection does not apply to the member.
 const EXEMPT_TIME: Duration = Duration::from_secs(30);
 
 impl Swim {
     /// Announces that this process is about to be replaced by a new one.
-    pub(crate) fn announce_restart(&mut self, cx: &mut Context) {
-        if self.has_fast_detection() && !self.leaving {
-            set_restarting(cx, &self.me, true);
+    pub(crate) fn announce_restart(&mut self, cx: &mut Context, cluster: &mut Cluster) {
+        if cluster.members.has_fast_detection() && !cluster.members.local.is_leaving() {
+            set_restarting(cx, &cluster.members.local.name, true);
             self.incarnation = self.incarnation.saturating_add(1);
-            self.assert_self(cx, None);
+            self.assert_self(cx, cluster, None);
         }
     }
 }

@@ -8,15 +8,18 @@ use core::time::Duration;
 
 use hashbrown::HashMap;
 
+use crate::cluster::Cluster;
 use crate::context::Context;
 use crate::context::timers::Key;
+use crate::gossip::Gossip;
 use crate::interface::time::Time;
 use crate::interface::trace::Decision;
+use crate::members::member::State;
+use crate::members::table::{Members, Name};
 use crate::swim::Swim;
 use crate::swim::detection::restart::is_restarting;
 use crate::swim::detection::suspicion::Suspicion;
-use crate::swim::table::member::State;
-use crate::swim::table::members::Name;
+use crate::transport::Transport;
 
 /// The suspicions by the names of their members.
 #[derive(Clone, Debug)]
@@ -95,8 +98,8 @@ impl Suspicions {
 
 impl Swim {
     /// Whether a member has departed or is a confirmed suspect. Its silence then does not affect local health.
-    pub(crate) fn is_suspected_by_others(&self, name: &str) -> bool {
-        self.members.known(name).is_none_or(|member| match member.state {
+    pub(crate) fn is_suspected_by_others(&self, members: &Members, name: &str) -> bool {
+        members.known(name).is_none_or(|member| match member.state {
             State::Alive => false,
             State::Suspect => self.suspicions.get(name).is_some_and(Suspicion::has_confirmation),
             State::Dead | State::Left | State::Forgotten => true,
@@ -104,21 +107,21 @@ impl Swim {
     }
 
     /// Begins a suspicion with the time-outs that apply to this member now.
-    pub(crate) fn begin_suspicion(&mut self, cx: &Context, name: &Name, from: Name) {
-        let mut suspicion = Suspicion::new(&cx.config, self.members.trie().live(), from, cx.now);
+    pub(crate) fn begin_suspicion(&mut self, cx: &Context, cluster: &Cluster, name: &Name, from: Name) {
+        let mut suspicion = Suspicion::new(&cx.config, cluster.members.trie().live(), from, cx.now);
         if is_restarting(cx, name) {
             suspicion.extend(&cx.config, cx.config.suspicion.restart);
-        } else if self.has_fast_detection() {
+        } else if cluster.members.has_fast_detection() {
             suspicion.shorten(&cx.config);
         }
-        suspicion.backdate(cx.now, self.rings.age(cx));
+        suspicion.backdate(cx.now, cluster.gossip.rings.age(cx));
         self.suspicions.begin(name.clone(), suspicion);
     }
 
     /// The accuser that was counted last found the suspect's port closed.
-    pub(crate) fn add_witness(&mut self, cx: &Context, name: &str) {
+    pub(crate) fn add_witness(&mut self, cx: &Context, gossip: &Gossip, name: &str) {
         if let Some(suspicion) = self.suspicions.by_name.get_mut(name) {
-            suspicion.add_witness(cx.now, self.rings.age(cx));
+            suspicion.add_witness(cx.now, gossip.rings.age(cx));
         }
     }
 
@@ -146,10 +149,10 @@ impl Swim {
 
     /// Extends a suspicion for which fast detection has ceased to apply: the suspect restarts, a member without fast detection
     /// has joined, or this node has stalled and may have missed the refutation.
-    fn review_suspicion(&mut self, cx: &mut Context, name: &Name) {
-        let is_fast = self.has_fast_detection();
+    fn review_suspicion(&mut self, cx: &mut Context, members: &Members, transport: &Transport, name: &Name) {
+        let is_fast = members.has_fast_detection();
         let Some(suspicion) = self.suspicions.get_mut(name) else { return };
-        let has_stalled = self.stall.last_stalled(cx.now).is_some_and(|at| at >= suspicion.start());
+        let has_stalled = transport.stall.last_stalled(cx.now).is_some_and(|at| at >= suspicion.start());
         let restart = is_restarting(cx, name).then_some(cx.config.suspicion.restart);
         let is_exempt = !is_fast || has_stalled || restart.is_some();
         if is_exempt && suspicion.extend(&cx.config, restart.unwrap_or_default()) {
@@ -159,26 +162,25 @@ impl Swim {
     }
 
     /// When to check a suspicion again, or `None` if it has timed out.
-    fn next_suspicion_check(&self, cx: &Context, name: &str) -> Option<Time> {
+    fn next_suspicion_check(&self, cx: &Context, members: &Members, name: &str) -> Option<Time> {
         let suspicion = self.suspicions.get(name).filter(|suspicion| suspicion.deadline() > cx.now)?;
         if suspicion.first_check() > cx.now {
             return Some(suspicion.first_check());
         }
         // Unconfirmed suspects count as confirmers: a slow member suspects many, which must not shorten its timeouts.
-        let remaining =
-            self.members.trie().live().saturating_sub(self.suspicions.confirmed_beside(suspicion));
+        let remaining = members.trie().live().saturating_sub(self.suspicions.confirmed_beside(suspicion));
         let next = (cx.now + cx.config.gossip.interval).min(suspicion.deadline());
         (!suspicion.lacks_confirmers(&cx.config.suspicion, remaining)).then_some(next)
     }
 
     /// After the minimum time-out: ends the suspicion, or schedules another check.
-    pub(crate) fn on_suspicion_due(&mut self, cx: &mut Context, name: &Name) {
-        self.review_suspicion(cx, name);
-        let next_check = self.next_suspicion_check(cx, name);
-        let grace_check = self.advance_grace(cx, name, next_check.is_none());
+    pub(crate) fn on_suspicion_due(&mut self, cx: &mut Context, cluster: &mut Cluster, name: &Name) {
+        self.review_suspicion(cx, &cluster.members, &cluster.transport, name);
+        let next_check = self.next_suspicion_check(cx, &cluster.members, name);
+        let grace_check = self.advance_grace(cx, cluster, name, next_check.is_none());
         match next_check.into_iter().chain(grace_check).min() {
             Some(at) => cx.timers.set(Key::Suspicion(name.clone()), at),
-            None => self.on_suspicion_over(cx, name),
+            None => self.on_suspicion_over(cx, cluster, name),
         }
     }
 }

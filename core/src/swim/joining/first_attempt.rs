@@ -5,6 +5,7 @@
 
 use crate::context::Context;
 use crate::context::timers::Key;
+use crate::members::table::Members;
 use crate::swim::Swim;
 use crate::swim::joining::join_table::Join;
 
@@ -16,19 +17,6 @@ pub(crate) fn is_in_first_attempt(cx: &Context) -> bool {
 }
 
 impl Swim {
-    pub(super) fn begin_first_attempt(&self, cx: &mut Context) {
-        if !self.others_alive() && !is_in_first_attempt(cx) {
-            cx.timers.set(Key::FirstJoin, cx.now + cx.config.stream.timeout.saturating_mul(TIMEOUTS_MAX));
-        }
-    }
-
-    /// A peer's state has arrived. That peer may have just started too, so the other addresses get a moment to respond.
-    pub(crate) fn shorten_first_attempt(&self, cx: &mut Context) {
-        if let Some(end) = cx.timers.get(&Key::FirstJoin).filter(|_| self.others_alive()) {
-            cx.timers.set(Key::FirstJoin, end.min(cx.now + cx.config.probe.timeout));
-        }
-    }
-
     pub(super) fn on_join_over(&self, cx: &mut Context, join: &Join) {
         if join.first_only && join.contacted == 0 && is_in_first_attempt(cx) {
             // The agent sends a separate command for each member of its snapshot.
@@ -41,5 +29,18 @@ impl Swim {
         if self.joins.joins.is_empty() && !cx.timers.is_set(&Key::NextRejoin) {
             cx.timers.cancel(&Key::FirstJoin);
         }
+    }
+}
+
+pub(super) fn begin_first_attempt(cx: &mut Context, members: &Members) {
+    if !members.others_alive() && !is_in_first_attempt(cx) {
+        cx.timers.set(Key::FirstJoin, cx.now + cx.config.stream.timeout.saturating_mul(TIMEOUTS_MAX));
+    }
+}
+
+/// A peer's state has arrived. That peer may have just started too, so the other addresses get a moment to respond.
+pub(crate) fn shorten_first_attempt(cx: &mut Context, members: &Members) {
+    if let Some(end) = cx.timers.get(&Key::FirstJoin).filter(|_| members.others_alive()) {
+        cx.timers.set(Key::FirstJoin, end.min(cx.now + cx.config.probe.timeout));
     }
 }

@@ -9,16 +9,18 @@ use core::net::{IpAddr, Ipv6Addr, SocketAddr};
 use core::time::Duration;
 
 use crate::context::Context;
+use crate::context::notice::{JoinOutcome, Notice};
 use crate::context::timers::Key;
 use crate::interface::command::{CommandError, JoinFailure};
 use crate::interface::input::ResolveId;
 use crate::interface::output::Output;
-use crate::swim::joining::join_table::{
-    JOINS_MAX, Join, JoinId, JoinOutcome, JoinRequest, JoinStep, OldEvents,
-};
-use crate::swim::joining::reconnect::FormerMember;
-use crate::swim::joining::streams::{Purpose, Stream};
-use crate::swim::{Notice, Swim};
+use crate::members::table::Members;
+use crate::swim::Swim;
+use crate::swim::joining::first_attempt::begin_first_attempt;
+use crate::swim::joining::join_table::{JOINS_MAX, Join, JoinRequest, JoinStep, OldEvents};
+use crate::swim::joining::seeds::unknown_addresses;
+use crate::transport::Transport;
+use crate::transport::streams::{FormerMember, JoinId, Purpose, Stream};
 
 /// Addresses one host name may stand for, at most.
 const ADDRESSES_MAX: usize = 256;
@@ -28,33 +30,35 @@ const CUSTOM_LOOKUP_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Swim {
     /// Whether this node is still alone, and is joining without replay.
-    pub(crate) fn awaits_first_state(&self) -> bool {
+    pub(crate) fn awaits_first_state(&self, members: &Members) -> bool {
         let skips = |join: &Join| match join.old_events {
             OldEvents::Deliver => false,
             OldEvents::Skip => true,
-            OldEvents::SkipIfNew => self.is_new,
+            OldEvents::SkipIfNew => members.local.is_new(),
         };
-        self.joins.joins.values().any(skips) && self.members.trie().live() <= 1
+        self.joins.joins.values().any(skips) && members.trie().live() <= 1
     }
 
     /// Whether a cluster may list this node although the node cannot gossip to it yet: the reply to its state has not
     /// arrived, or it is still testing whether its name is free.
-    pub(crate) fn is_being_introduced(&self) -> bool {
+    pub(crate) fn is_being_introduced(&self, members: &Members, transport: &Transport) -> bool {
         let awaits_reply =
             |it: &Stream| it.is_connected && matches!(it.purpose, Purpose::Join { .. } | Purpose::Reconnect);
-        !self.others_alive() && self.streams.open.values().any(awaits_reply)
-            || self.own_name.is_in_doubt() && self.is_name_contested()
+        !members.others_alive() && transport.streams.open.values().any(awaits_reply)
+            || members.local.is_name_in_doubt() && self.is_name_contested(members)
     }
 
     /// Whether the user events in a peer's state count as old. `join`: the join that asked for the state, if any.
-    pub(crate) fn skips_old_events(&self, cx: &Context, join: Option<JoinId>) -> bool {
+    pub(crate) fn skips_old_events(&self, cx: &Context, members: &Members, join: Option<JoinId>) -> bool {
         match join
             .and_then(|id| self.joins.joins.get(&id))
             .map_or(OldEvents::SkipIfNew, |join| join.old_events)
         {
             OldEvents::Deliver => false,
             OldEvents::Skip => true,
-            OldEvents::SkipIfNew => self.is_new && !self.wants_replay(cx) && !bug!(cx, ReplaysToNewcomers),
+            OldEvents::SkipIfNew => {
+                members.local.is_new() && !self.wants_replay(cx) && !bug!(cx, ReplaysToNewcomers)
+            }
         }
     }
 
@@ -69,6 +73,8 @@ impl Swim {
     pub(crate) fn join(
         &mut self,
         cx: &mut Context,
+        members: &Members,
+        transport: &mut Transport,
         request: JoinRequest,
         addresses: &[String],
     ) -> Result<(), CommandError> {
@@ -76,7 +82,7 @@ impl Swim {
             return Err(CommandError::TooManyJoins);
         }
         if !request.seeds || self.is_first_round() {
-            self.begin_first_attempt(cx);
+            begin_first_attempt(cx, members);
         }
         let mut join = Join {
             token: request.token,
@@ -104,16 +110,16 @@ impl Swim {
                 Err(reason) => join.failures.push(JoinFailure { address: address.clone(), reason }),
             }
         }
-        self.add_unknown(&mut join, dialled);
+        add_unknown(members, &mut join, dialled);
         let id = JoinId(self.joins.next);
         self.joins.next += 1;
         self.joins.joins.insert(id, join);
-        self.join_on(cx, id);
+        self.join_on(cx, transport, id);
         Ok(())
     }
 
     /// Starts what may run now; ends the join when nothing is left.
-    fn join_on(&mut self, cx: &mut Context, id: JoinId) {
+    fn join_on(&mut self, cx: &mut Context, transport: &mut Transport, id: JoinId) {
         loop {
             let Some(join) = self.joins.running(id) else { return };
             let most = if join.first_only { 1 } else { cx.config.stream.joins_max.max(1) };
@@ -131,8 +137,8 @@ impl Swim {
                         Some(name) => Purpose::Identify(FormerMember { name: name.clone(), join: Some(id) }),
                         None => Purpose::Join { id },
                     };
-                    if let Err(reason) = self.dial(cx, addr, purpose) {
-                        self.join_failed(cx, id, addr.to_string(), reason.into());
+                    if let Err(reason) = transport.dial(cx, addr, purpose) {
+                        self.join_failed(cx, transport, id, addr.to_string(), reason.into());
                         return;
                     }
                 }
@@ -144,7 +150,7 @@ impl Swim {
         {
             self.on_join_over(cx, &join);
             let Join { token, announce, seeds, contacted, itself, failures, .. } = join;
-            self.notices.push(Notice::JoinEnded(JoinOutcome {
+            cx.notices.push(Notice::JoinEnded(JoinOutcome {
                 token,
                 announce,
                 seeds,
@@ -168,6 +174,8 @@ impl Swim {
     pub(crate) fn on_resolved(
         &mut self,
         cx: &mut Context,
+        members: &Members,
+        transport: &mut Transport,
         id: ResolveId,
         result: Result<Vec<SocketAddr>, String>,
     ) {
@@ -177,7 +185,7 @@ impl Swim {
         let Some(mut join) = self.joins.joins.remove(&join_id) else { return };
         join.running -= 1;
         match result {
-            Ok(addrs) if join.seeds => self.add_unknown(&mut join, addrs),
+            Ok(addrs) if join.seeds => add_unknown(members, &mut join, addrs),
             Ok(addrs) => join.todo.extend(addrs.into_iter().take(ADDRESSES_MAX).map(JoinStep::Dial)),
             Err(reason) => {
                 let reason = format!("Failed to resolve {host}: {reason}");
@@ -185,47 +193,53 @@ impl Swim {
             }
         }
         self.joins.joins.insert(join_id, join);
-        self.join_on(cx, join_id);
-    }
-
-    /// Adds the seed addresses at which no live member is known.
-    fn add_unknown(&self, join: &mut Join, addrs: Vec<SocketAddr>) {
-        let (unknown, itself) = self.unknown_addresses(addrs);
-        join.itself |= itself;
-        join.todo.extend(unknown.into_iter().take(ADDRESSES_MAX).map(JoinStep::Dial));
+        self.join_on(cx, transport, join_id);
     }
 
     /// A look-up took too long.
-    pub(crate) fn on_resolve_over(&mut self, cx: &mut Context, id: ResolveId) {
-        self.on_resolved(cx, id, Err("the DNS lookup timed out".into()));
+    pub(crate) fn on_resolve_over(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        transport: &mut Transport,
+        id: ResolveId,
+    ) {
+        self.on_resolved(cx, members, transport, id, Err("the DNS lookup timed out".into()));
     }
 
     /// One address worked.
-    pub(crate) fn join_worked(&mut self, cx: &mut Context, id: JoinId) {
+    pub(crate) fn join_worked(&mut self, cx: &mut Context, transport: &mut Transport, id: JoinId) {
         if let Some(join) = self.joins.running(id) {
             join.running -= 1;
             join.contacted += 1;
         }
-        self.join_on(cx, id);
+        self.join_on(cx, transport, id);
     }
 
     /// One address is this node's own, which does not count as a contact.
-    pub(crate) fn joined_itself(&mut self, cx: &mut Context, id: JoinId) {
+    pub(crate) fn joined_itself(&mut self, cx: &mut Context, transport: &mut Transport, id: JoinId) {
         if let Some(join) = self.joins.running(id) {
             join.running -= 1;
             join.itself = true;
         }
-        self.join_on(cx, id);
+        self.join_on(cx, transport, id);
     }
 
     /// One address did not work.
-    pub(crate) fn join_failed(&mut self, cx: &mut Context, id: JoinId, address: String, reason: String) {
+    pub(crate) fn join_failed(
+        &mut self,
+        cx: &mut Context,
+        transport: &mut Transport,
+        id: JoinId,
+        address: String,
+        reason: String,
+    ) {
         if let Some(join) = self.joins.running(id) {
             join.running -= 1;
             let reason = format!("Failed to join {address}: {reason}");
             join.failures.push(JoinFailure { address, reason });
         }
-        self.join_on(cx, id);
+        self.join_on(cx, transport, id);
     }
 }
 
@@ -277,6 +291,13 @@ fn parse(address: &str, default_port: u16) -> Result<JoinStep, String> {
         ));
     }
     Ok(JoinStep::Resolve { host: host.to_string(), port })
+}
+
+/// Adds the seed addresses at which no live member is known.
+fn add_unknown(members: &Members, join: &mut Join, addrs: Vec<SocketAddr>) {
+    let (unknown, itself) = unknown_addresses(members, addrs);
+    join.itself |= itself;
+    join.todo.extend(unknown.into_iter().take(ADDRESSES_MAX).map(JoinStep::Dial));
 }
 
 #[cfg(test)]

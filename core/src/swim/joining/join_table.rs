@@ -8,13 +8,11 @@ use core::net::SocketAddr;
 use crate::context::release_if_empty;
 use crate::interface::command::{JoinFailure, Token};
 use crate::interface::input::ResolveId;
-use crate::swim::table::members::Name;
+use crate::members::table::Name;
+use crate::transport::streams::JoinId;
 
 /// Joins under way at the same time, at most.
 pub(crate) const JOINS_MAX: usize = 64;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct JoinId(pub(crate) u64);
 
 /// What to do with the user events in a peer's state, which were sent before the push/pull.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,16 +48,6 @@ pub(crate) struct Join {
     pub(crate) running: usize,
     pub(crate) contacted: usize,
     /// This node itself has answered.
-    pub(crate) itself: bool,
-    pub(crate) failures: Vec<JoinFailure>,
-}
-
-#[derive(Clone, Debug)]
-pub(crate) struct JoinOutcome {
-    pub(crate) token: Token,
-    pub(crate) announce: bool,
-    pub(crate) seeds: bool,
-    pub(crate) contacted: usize,
     pub(crate) itself: bool,
     pub(crate) failures: Vec<JoinFailure>,
 }

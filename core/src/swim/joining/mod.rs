@@ -1,4 +1,4 @@
-//! Joining a cluster, and the TCP streams of all layers (`core/docs/gossip.md#joining`).
+//! Joining a cluster (`core/docs/gossip.md#joining`).
 //!
 //! | source | contents |
 //! |---|---|
@@ -7,13 +7,12 @@
 //! | `first_attempt.rs` | how long events and queries wait for a join |
 //! | `reconnect.rs` | finding former members again, without merging with another cluster |
 //! | `push_pull.rs` | scheduling a push/pull, and merging its members |
-//! | `dial.rs`, `streams.rs` | opening, accepting and closing streams |
+//! | `stream_outcomes.rs` | the effects of a completed or failed stream |
 
-mod dial;
 pub(crate) mod first_attempt;
 mod join;
 pub(crate) mod join_table;
-mod push_pull;
+pub(crate) mod push_pull;
 pub(crate) mod reconnect;
 pub(super) mod seeds;
-pub(crate) mod streams;
+mod stream_outcomes;

@@ -4,14 +4,17 @@ use alloc::string::ToString;
 use core::net::SocketAddr;
 use core::time::Duration;
 
+use crate::cluster::Cluster;
 use crate::context::Context;
 use crate::context::timers::Tick;
 use crate::interface::error::Refusal;
+use crate::members::claim::{Accusation, AliveClaim};
+use crate::members::member::{Member, State, Versions};
+use crate::members::table::{Members, Name};
 use crate::swim::Swim;
-use crate::swim::joining::streams::Purpose;
-use crate::swim::table::claim::{Accusation, AliveClaim};
-use crate::swim::table::member::{Member, State, Versions};
-use crate::swim::table::members::Name;
+use crate::swim::detection::tcp_only::confirming_peer;
+use crate::transport::Transport;
+use crate::transport::streams::Purpose;
 use crate::wire::message::PushNode;
 
 /// Clusters up to this size exchange state at the configured interval.
@@ -30,129 +33,32 @@ fn scale(members: usize) -> u32 {
 }
 
 impl Swim {
-    /// Plans the first exchange: at any time within the interval that fits the cluster.
-    pub(crate) fn plan_push_pull(&self, cx: &mut Context) {
-        let Some(interval) = self.exchange_interval(cx) else { return };
-        let first = cx.now + cx.rng.part_of(interval);
-        cx.timers.set_tick(Tick::PushPull, first);
-    }
-
-    /// The push/pull interval, which grows with the cluster; `None`: disabled.
-    pub(crate) fn exchange_interval(&self, cx: &Context) -> Option<Duration> {
-        cx.config.push_pull.interval.map(|interval| interval.saturating_mul(scale(self.members.known_len())))
-    }
-
-    /// Schedules an extra push/pull after a join, once it has spread: nodes that join elsewhere at the same moment, as
-    /// after a power cut, miss each other. The periodic push/pull is not rescheduled, so that such nodes do not
-    /// synchronise.
-    pub(crate) fn exchange_after_join(&self, cx: &mut Context) {
-        if cx.config.push_pull.interval.is_none() {
-            return;
-        }
-        let wait = cx.config.gossip.interval.saturating_mul(AFTER_JOIN);
-        let at = cx.now + wait + cx.rng.part_of(wait);
-        cx.timers.set_tick(Tick::AfterJoin, at);
-    }
-
-    /// Runs the periodic push/pull.
-    pub(crate) fn on_push_pull_tick(&mut self, cx: &mut Context) {
-        let Some(interval) = self.exchange_interval(cx) else { return };
-        cx.timers.set_tick(Tick::PushPull, cx.now + interval);
-        self.exchange(cx);
-    }
-
-    /// Starts a push/pull with a random alive member.
-    pub(crate) fn exchange(&mut self, cx: &mut Context) {
-        if self.leaving {
-            return;
-        }
-        let me = self.me.clone();
-        let peer = self
-            .members
-            .random(&mut cx.rng, 1, |member| member.state == State::Alive && *member.name() != *me);
-        if let Some(peer) = peer.first() {
-            // If the stream table is full, this push/pull is skipped.
-            let _ = self.dial(cx, peer.identity.addr, Purpose::Sync);
-        }
-    }
-
-    /// Reintroduces this node to a member that hides it.
-    ///
-    /// A Serf agent that has pruned a live member shows it again only after it leaves and returns. So this node sends
-    /// both in one push/pull, where no other member sees the leave.
-    pub(crate) fn return_to(&mut self, cx: &mut Context, peer: SocketAddr) {
-        // Without a free stream, it is tried again.
-        let _ = self.dial(cx, peer, Purpose::Return);
-    }
-
     /// Raises this node's incarnation for that push/pull. Returns the `left` record that precedes the new one.
-    pub(crate) fn come_back(&mut self) -> Option<Member> {
-        let own = self.own_record().filter(|_| !self.leaving)?;
+    pub(crate) fn come_back(&mut self, members: &mut Members) -> Option<Member> {
+        let own = members.own_record().filter(|_| !members.local.is_leaving())?;
         let departed =
             Member { incarnation: self.incarnation.saturating_add(1), state: State::Left, ..own.clone() };
         self.incarnation = self.incarnation.saturating_add(2);
-        self.members.put(Member { incarnation: self.incarnation, ..own });
+        members.put(Member { incarnation: self.incarnation, ..own });
         Some(departed)
-    }
-
-    /// Whether all live members have a registry, so that none is a Serf agent.
-    pub(crate) fn all_have_registry(&self) -> bool {
-        self.others_with_registry() + 1 >= self.members.trie().live()
-    }
-
-    /// The members of this node's state, in the order of the view.
-    pub(crate) fn state_nodes(&self) -> impl Iterator<Item = PushNode<'_>> + Clone {
-        self.members.trie().iter().filter_map(PushNode::of)
-    }
-
-    /// Checks that all members of both sides use versions that all alive members understand.
-    pub(crate) fn verify_versions<'a>(
-        &self,
-        remote: impl Iterator<Item = PushNode<'a>> + Clone,
-    ) -> Result<(), Refusal> {
-        let mut common = Common::default();
-        for node in remote.clone() {
-            if node.state == State::Alive
-                && let Some(versions) = node.versions
-            {
-                common.narrow(versions);
-            }
-        }
-        let counts = self.members.view().census();
-        for (versions, _) in counts.kinds().filter(|(_, alive)| *alive) {
-            common.narrow(versions);
-        }
-        let misfit = remote
-            .map(|node| (node.name, node.versions.unwrap_or_default()))
-            .find(|(_, versions)| !common.admits(*versions));
-        if let Some((node, _)) = misfit {
-            return Err(Refusal::Version { node: node.to_string() });
-        }
-        if counts.kinds().all(|(versions, _)| common.admits(versions)) {
-            return Ok(());
-        }
-        let known = self.members.trie().iter().filter(|member| member.state != State::Forgotten);
-        match known.into_iter().find(|member| !common.admits(member.identity.versions)) {
-            Some(member) => Err(Refusal::Version { node: member.name().to_string() }),
-            None => Ok(()),
-        }
     }
 
     /// Merges the members of a peer's state.
     pub(crate) fn merge_nodes<'a>(
         &mut self,
         cx: &mut Context,
+        cluster: &mut Cluster,
         source: SocketAddr,
         nodes: impl Iterator<Item = PushNode<'a>>,
     ) {
-        let me: Name = self.me.clone();
-        let peer = self.confirming_peer(cx, source);
+        let me: Name = cluster.members.local.name.clone();
+        let peer = confirming_peer(cx, &cluster.members, &cluster.transport, source);
         for node in nodes {
             // A suspect with this node's name at another address may well be running.
             let is_rival = node.state == State::Suspect
                 && cx.config.registry.enabled
                 && *node.name == *me
-                && SocketAddr::new(node.addr, node.port) != self.addr;
+                && SocketAddr::new(node.addr, node.port) != cluster.members.local.addr;
             match if is_rival { State::Alive } else { node.state } {
                 State::Alive => {
                     let port = if node.port == 0 { cx.config.default_port() } else { node.port };
@@ -168,26 +74,28 @@ impl Swim {
                         versions,
                         is_restarting: false,
                     };
-                    self.apply_alive(cx, source, &claim);
+                    self.apply_alive(cx, cluster, source, &claim);
                 }
                 State::Left => {
                     let accusation = Accusation::new(node.name, node.name, node.incarnation);
-                    self.apply_dead(cx, &accusation, None);
+                    self.apply_dead(cx, cluster, &accusation, None);
                 }
                 // A peer's state is second-hand: it only raises a suspicion, so that the member can refute.
                 State::Suspect | State::Dead | State::Forgotten => {
                     if node.state == State::Dead && node.incarnation <= self.incarnation {
                         self.on_accusation(
                             cx,
+                            &cluster.members,
                             &Accusation::new(node.name, "", node.incarnation),
                             State::Dead,
                         );
                     }
                     let accusation = Accusation::new(node.name, &me, node.incarnation);
-                    self.apply_suspect(cx, &accusation);
+                    self.apply_suspect(cx, cluster, &accusation);
                     if let Some(from) = &peer {
                         self.confirm_from_state(
                             cx,
+                            cluster,
                             &Accusation::new(node.name, from, node.incarnation),
                             node.state,
                         );
@@ -242,6 +150,97 @@ impl Common {
     fn admits(&self, versions: Versions) -> bool {
         (self.protocol.0..=self.protocol.1).contains(&versions.protocol_cur)
             && (self.delegate.0..=self.delegate.1).contains(&versions.delegate_cur)
+    }
+}
+
+/// Plans the first exchange: at any time within the interval that fits the cluster.
+pub(crate) fn plan_push_pull(cx: &mut Context, members: &Members) {
+    let Some(interval) = exchange_interval(cx, members) else { return };
+    let first = cx.now + cx.rng.part_of(interval);
+    cx.timers.set_tick(Tick::PushPull, first);
+}
+
+/// The push/pull interval, which grows with the cluster; `None`: disabled.
+pub(crate) fn exchange_interval(cx: &Context, members: &Members) -> Option<Duration> {
+    cx.config.push_pull.interval.map(|interval| interval.saturating_mul(scale(members.known_len())))
+}
+
+/// Schedules an extra push/pull after a join, once it has spread: nodes that join elsewhere at the same moment, as
+/// after a power cut, miss each other. The periodic push/pull is not rescheduled, so that such nodes do not
+/// synchronise.
+pub(crate) fn exchange_after_join(cx: &mut Context) {
+    if cx.config.push_pull.interval.is_none() {
+        return;
+    }
+    let wait = cx.config.gossip.interval.saturating_mul(AFTER_JOIN);
+    let at = cx.now + wait + cx.rng.part_of(wait);
+    cx.timers.set_tick(Tick::AfterJoin, at);
+}
+
+/// Runs the periodic push/pull.
+pub(crate) fn on_push_pull_tick(cx: &mut Context, members: &Members, transport: &mut Transport) {
+    let Some(interval) = exchange_interval(cx, members) else { return };
+    cx.timers.set_tick(Tick::PushPull, cx.now + interval);
+    start_push_pull(cx, members, transport);
+}
+
+/// Starts a push/pull with a random alive member.
+pub(crate) fn start_push_pull(cx: &mut Context, members: &Members, transport: &mut Transport) {
+    if members.local.is_leaving() {
+        return;
+    }
+    let me = members.local.name.clone();
+    let peer = members.random(&mut cx.rng, 1, |member| member.state == State::Alive && *member.name() != *me);
+    if let Some(peer) = peer.first() {
+        // If the stream table is full, this push/pull is skipped.
+        let _ = transport.dial(cx, peer.identity.addr, Purpose::Sync);
+    }
+}
+
+/// Reintroduces this node to a member that hides it.
+///
+/// A Serf agent that has pruned a live member shows it again only after it leaves and returns. So this node sends
+/// both in one push/pull, where no other member sees the leave.
+pub(crate) fn return_to(cx: &mut Context, transport: &mut Transport, peer: SocketAddr) {
+    // Without a free stream, it is tried again.
+    let _ = transport.dial(cx, peer, Purpose::Return);
+}
+
+/// The members of this node's state, in the order of the view.
+pub(crate) fn state_nodes(members: &Members) -> impl Iterator<Item = PushNode<'_>> + Clone {
+    members.trie().iter().filter_map(PushNode::of)
+}
+
+/// Checks that all members of both sides use versions that all alive members understand.
+pub(crate) fn verify_versions<'a>(
+    members: &Members,
+    remote: impl Iterator<Item = PushNode<'a>> + Clone,
+) -> Result<(), Refusal> {
+    let mut common = Common::default();
+    for node in remote.clone() {
+        if node.state == State::Alive
+            && let Some(versions) = node.versions
+        {
+            common.narrow(versions);
+        }
+    }
+    let counts = members.view().census();
+    for (versions, _) in counts.kinds().filter(|(_, alive)| *alive) {
+        common.narrow(versions);
+    }
+    let misfit = remote
+        .map(|node| (node.name, node.versions.unwrap_or_default()))
+        .find(|(_, versions)| !common.admits(*versions));
+    if let Some((node, _)) = misfit {
+        return Err(Refusal::Version { node: node.to_string() });
+    }
+    if counts.kinds().all(|(versions, _)| common.admits(versions)) {
+        return Ok(());
+    }
+    let known = members.trie().iter().filter(|member| member.state != State::Forgotten);
+    match known.into_iter().find(|member| !common.admits(member.identity.versions)) {
+        Some(member) => Err(Refusal::Version { node: member.name().to_string() }),
+        None => Ok(()),
     }
 }
 

@@ -16,12 +16,15 @@ use core::time::Duration;
 
 use crate::collections::trie::Record as _;
 use crate::context::Context;
+use crate::context::notice::JoinOutcome;
 use crate::context::timers::Tick;
 use crate::interface::command::{Seeds, Token};
 use crate::interface::event::{Event, SeedsTried};
+use crate::members::member::Status;
+use crate::members::table::Members;
 use crate::swim::Swim;
-use crate::swim::joining::join_table::{JoinOutcome, JoinRequest, OldEvents};
-use crate::swim::table::member::Status;
+use crate::swim::joining::join_table::{JoinRequest, OldEvents};
+use crate::transport::Transport;
 
 /// The shortest time between two rounds.
 const INTERVAL_MIN: Duration = Duration::from_millis(100);
@@ -86,14 +89,16 @@ impl Swim {
     }
 
     /// A round begins, unless one is under way.
-    pub(crate) fn on_seeds_tick(&mut self, cx: &mut Context) {
-        let has_peers = self.others_alive();
-        let Some(search) = self.search.as_ref().filter(|search| !search.running && !self.leaving) else {
+    pub(crate) fn on_seeds_tick(&mut self, cx: &mut Context, members: &Members, transport: &mut Transport) {
+        let has_peers = members.others_alive();
+        let Some(search) =
+            self.search.as_ref().filter(|search| !search.running && !members.local.is_leaving())
+        else {
             return;
         };
         let addresses = search.seeds.addresses.clone();
         // Two parts of a cluster exchange all events. A node whose peers have all failed is such a part, too.
-        let is_member = has_peers || self.members.with_status(Status::Failed) > 0;
+        let is_member = has_peers || members.with_status(Status::Failed) > 0;
         let old_events = match (search.seeds.replay, is_member) {
             (true, _) => OldEvents::Deliver,
             (false, true) => OldEvents::SkipIfNew,
@@ -107,10 +112,10 @@ impl Swim {
             seeds: true,
             former_members: search.seeds.former_members,
         };
-        let running = self.join(cx, request, &addresses).is_ok();
+        let running = self.join(cx, members, transport, request, &addresses).is_ok();
         if !running {
             // The join table is full.
-            self.plan_round(cx);
+            self.plan_round(cx, members);
         }
         if let Some(search) = &mut self.search {
             search.running = running;
@@ -128,19 +133,19 @@ impl Swim {
     }
 
     /// A round has ended.
-    pub(crate) fn on_seeds_tried(&mut self, cx: &mut Context, ended: JoinOutcome) {
+    pub(crate) fn on_seeds_tried(&mut self, cx: &mut Context, members: &Members, ended: JoinOutcome) {
         let Some(search) = &mut self.search else { return };
         search.running = false;
         let retries = if bug!(cx, HurriesRetries) { search.failed.into() } else { search.retries() };
-        let Some(next) = self.plan_round(cx) else { return };
+        let Some(next) = self.plan_round(cx, members) else { return };
         let JoinOutcome { contacted, itself, failures, .. } = ended;
-        let alone = !self.others_alive();
+        let alone = !members.others_alive();
         cx.event(Event::SeedsTried(SeedsTried { contacted, itself, failures, alone, next, retries }));
     }
 
     /// Plans the next round; returns how long it is until then.
-    fn plan_round(&mut self, cx: &mut Context) -> Option<Duration> {
-        let alone = !self.others_alive();
+    fn plan_round(&mut self, cx: &mut Context, members: &Members) -> Option<Duration> {
+        let alone = !members.others_alive();
         let search = self.search.as_mut()?;
         let wait = search.interval().saturating_mul(intervals(alone, search.rounds));
         let first = FIRST_WAIT.saturating_mul(1 << search.failed.min(16));
@@ -156,28 +161,28 @@ impl Swim {
     }
 
     /// Brings the next round forward if the last peer has departed: members may be back at other addresses.
-    pub(crate) fn seek_if_alone(&mut self, cx: &mut Context) {
+    pub(crate) fn seek_if_alone(&self, cx: &mut Context, members: &Members) {
         let Some(search) = &self.search else { return };
         let soon = cx.now + search.interval();
-        if !self.others_alive() && cx.timers.tick(Tick::Seeds) > soon && !search.running {
+        if !members.others_alive() && cx.timers.tick(Tick::Seeds) > soon && !search.running {
             cx.timers.set_tick(Tick::Seeds, soon);
         }
     }
+}
 
-    /// The addresses that belong neither to this node nor to a live member, and whether this node's was among those
-    /// given.
-    pub(crate) fn unknown_addresses(&self, addrs: Vec<SocketAddr>) -> (Vec<SocketAddr>, bool) {
-        // An IPv6 seed address may have a zone, which members do not advertise.
-        let key = |addr: SocketAddr| (addr.ip(), addr.port());
-        let mut unknown: BTreeSet<_> = addrs.iter().copied().map(key).collect();
-        let itself = unknown.remove(&key(self.addr));
-        if !unknown.is_empty() {
-            for member in self.members.trie().iter().filter(|member| member.live()) {
-                unknown.remove(&key(member.addr()));
-            }
+/// The addresses that belong neither to this node nor to a live member, and whether this node's was among those
+/// given.
+pub(crate) fn unknown_addresses(members: &Members, addrs: Vec<SocketAddr>) -> (Vec<SocketAddr>, bool) {
+    // An IPv6 seed address may have a zone, which members do not advertise.
+    let key = |addr: SocketAddr| (addr.ip(), addr.port());
+    let mut unknown: BTreeSet<_> = addrs.iter().copied().map(key).collect();
+    let itself = unknown.remove(&key(members.local.addr));
+    if !unknown.is_empty() {
+        for member in members.trie().iter().filter(|member| member.live()) {
+            unknown.remove(&key(member.addr()));
         }
-        (addrs.into_iter().filter(|addr| unknown.remove(&key(*addr))).collect(), itself)
     }
+    (addrs.into_iter().filter(|addr| unknown.remove(&key(*addr))).collect(), itself)
 }
 
 #[cfg(test)]

@@ -20,6 +20,7 @@ use crate::interface::input::{CheckId, Input, PersistId, ResolveId, StreamEvent,
 use crate::interface::lamport::LamportTime;
 use crate::interface::output::{Output, Persist, StreamAction};
 use crate::interface::time::Time;
+use crate::members::member::{Incarnation, Versions};
 use crate::node::Node;
 use crate::registry::check::Health;
 use crate::registry::record::{Body, Key, Kind, Record, Stamp, Update};
@@ -27,7 +28,6 @@ use crate::registry::service::{Service, Text};
 use crate::registry::sync_session::SyncSession;
 use crate::registry::table::SHARED_KEY;
 use crate::serf::{OFFER, Offer, REQUEST, Serf};
-use crate::swim::table::member::{Incarnation, Versions};
 use crate::wire::Keyring;
 use crate::wire::frame::{self, Side};
 use crate::wire::message::{Alive, Dead, Message, MessageType, Suspect};

@@ -13,13 +13,13 @@ use super::Changes;
 use crate::collections::trie::Trie;
 use crate::interface::lamport::LamportTime;
 use crate::interface::view::View;
+use crate::members::member::{Identity, Member, State, Status, Versions};
 use crate::registry::catalog::Catalog;
 use crate::registry::check::{Check, Health};
 use crate::registry::node::NodeInfo;
 use crate::registry::record::{Body, Key, Kind, Stamp};
 use crate::registry::service::Service;
 use crate::registry::{record::Record, service::Text};
-use crate::swim::table::member::{Identity, Member, State, Status, Versions};
 
 /// What a node knows, and the catalog that follows it.
 struct World {

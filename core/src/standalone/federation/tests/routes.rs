@@ -9,12 +9,12 @@ use super::ms;
 use crate::config::Config;
 use crate::interface::time::Time;
 use crate::interface::view::View;
+use crate::members::member::{Member, Status};
 use crate::node::Node;
 use crate::registry::service::{Meta, Text};
 use crate::standalone::federation::{
     DATACENTERS_MAX, GatewayPolicy, PEERS_TAG, Routes, datacenter_of, peers_tag, strangers, wan_config,
 };
-use crate::swim::table::member::{Member, Status};
 
 fn address(number: usize) -> SocketAddr {
     SocketAddr::from(([10, 0, 0, 1], 1 + number as u16))

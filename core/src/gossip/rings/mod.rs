@@ -16,7 +16,7 @@ mod missing;
 mod recent;
 mod round;
 mod schedule;
-mod tree;
+pub(crate) mod tree;
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -30,16 +30,15 @@ use self::recent::{Origin, RecentUpdates};
 use self::schedule::RingSchedule;
 use crate::context::Context;
 use crate::context::timers::Tick;
+use crate::gossip::random::{Class, Waiter};
 use crate::interface::time::Time;
 use crate::interface::trace::Cause;
-use crate::swim::spreading::gossip::{Class, Waiter};
 
 pub(crate) use self::missing::MISSING_MAX;
 pub(crate) use self::recent::{Id, MemberIds, STORED_MAX, id_of_message};
 pub(crate) use self::schedule::Priority;
 pub(crate) use self::tree::Tree;
-pub(crate) use crate::swim::table::ring_order::RingOrder;
-pub(crate) use crate::swim::table::successors::Successors;
+pub(crate) use crate::members::successors::Successors;
 
 /// An update to send on the rings.
 #[derive(Clone, Debug)]

@@ -8,7 +8,7 @@ use smallvec::{SmallVec, smallvec};
 
 use super::recent::{Id, is_death, is_message};
 use crate::interface::time::Time;
-use crate::swim::table::members::Name;
+use crate::members::table::Name;
 
 /// Limit of missing updates; the next digest repeats any others.
 pub(crate) const MISSING_MAX: usize = 4096;

@@ -5,6 +5,7 @@
 //! live member fail. With names of up to 128 bytes and no label, all of those fit into 1,178 bytes.
 
 mod queue;
+mod round;
 mod schedule;
 
 use alloc::boxed::Box;

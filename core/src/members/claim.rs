@@ -5,7 +5,7 @@ use core::net::SocketAddr;
 
 use bytes::Bytes;
 
-use crate::swim::table::member::{Identity, Incarnation, Member, Versions};
+use crate::members::member::{Identity, Incarnation, Member, Versions};
 use crate::wire::message::Flag;
 
 /// A claim that a member lives, with every default filled in.

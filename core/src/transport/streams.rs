@@ -8,10 +8,19 @@ use hashbrown::HashMap;
 
 use crate::interface::error::Misuse;
 use crate::interface::input::StreamId;
-use crate::swim::joining::join_table::JoinId;
-use crate::swim::joining::reconnect::FormerMember;
-use crate::swim::table::members::Name;
+use crate::members::table::Name;
 use crate::wire::frame::FrameDecoder;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct JoinId(pub(crate) u64);
+
+/// The member that this node expects at an address.
+#[derive(Clone, Debug)]
+pub(crate) struct FormerMember {
+    pub(crate) name: Name,
+    /// The join that waits for the outcome, if any.
+    pub(crate) join: Option<JoinId>,
+}
 
 /// What a stream is for.
 #[derive(Clone, Debug)]

@@ -51,12 +51,12 @@ impl Stall {
         if self.stalled { Some(now) } else { self.resumed_at }
     }
 
-    pub(super) const fn on_ack(&mut self, seq: u32) {
+    pub(crate) const fn on_ack(&mut self, seq: u32) {
         self.last_ack = seq;
     }
 
     /// Whether the last ack was for a later ping than this one. Sequence numbers wrap around.
-    pub(super) const fn has_ack_after(&self, seq: u32) -> bool {
+    pub(crate) const fn has_ack_after(&self, seq: u32) -> bool {
         self.last_ack.wrapping_sub(seq) as i32 > 0
     }
 
@@ -65,7 +65,7 @@ impl Stall {
     }
 
     /// The socket blocks or unblocks. Unblocking makes all deferred ticks due.
-    pub(super) fn set(&mut self, cx: &mut Context, stalled: bool) {
+    pub(crate) fn set(&mut self, cx: &mut Context, stalled: bool) {
         self.stalled = stalled;
         if !stalled {
             self.on_awake(cx.now);

@@ -12,9 +12,9 @@ use smallvec::SmallVec;
 use super::GossipUpdate;
 use super::age::Age;
 use crate::collections::hash;
+use crate::gossip::random::Class;
 use crate::interface::time::Time;
-use crate::swim::spreading::gossip::Class;
-use crate::swim::table::member::{Incarnation, State};
+use crate::members::member::{Incarnation, State};
 
 /// How long an update is stored.
 const RETENTION: Duration = Duration::from_secs(9);

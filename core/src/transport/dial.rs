@@ -1,25 +1,22 @@
 //! Opening, accepting and closing streams.
 
 use alloc::boxed::Box;
-use alloc::format;
 use alloc::string::ToString;
 use core::net::SocketAddr;
 
 use crate::context::Context;
+use crate::context::notice::Notice;
 use crate::context::timers::Key;
 use crate::interface::error::Refusal;
-use crate::interface::event::Event;
-use crate::interface::evidence::StreamTrial;
 use crate::interface::input::StreamId;
 use crate::interface::output::StreamAction;
 use crate::interface::time::Time;
-use crate::swim::joining::reconnect::FormerMember;
-use crate::swim::joining::streams::{Purpose, Stream};
-use crate::swim::table::member::{Identity, Member, State};
-use crate::swim::{Notice, Swim};
+use crate::members::member::Identity;
+use crate::transport::Transport;
+use crate::transport::streams::{Purpose, Stream};
 use crate::wire::frame::{FrameDecoder, Side};
 
-impl Swim {
+impl Transport {
     /// Opens a stream, or returns why it cannot.
     pub(crate) fn dial(
         &mut self,
@@ -30,7 +27,7 @@ impl Swim {
         self.dial_until(cx, to, purpose, cx.now + cx.config.stream.timeout)
     }
 
-    pub(in crate::swim) fn dial_until(
+    pub(crate) fn dial_until(
         &mut self,
         cx: &mut Context,
         to: SocketAddr,
@@ -108,81 +105,30 @@ impl Swim {
         Some(stream)
     }
 
-    /// Closes a stream whose outcome no longer matters.
-    pub(crate) fn drop_stream(&mut self, cx: &mut Context, id: StreamId) {
-        self.close_stream(cx, id);
-    }
-
-    /// A stream has completed. `itself`: this node was at both ends.
-    pub(crate) fn stream_done(&mut self, cx: &mut Context, id: StreamId, itself: bool) {
-        match self.close_stream(cx, id).and_then(|stream| stream.purpose.join()) {
-            Some(join) if itself => self.joined_itself(cx, join),
-            Some(join) => self.join_worked(cx, join),
-            None => {}
-        }
-    }
-
-    /// A stream failed, for this reason.
-    pub(crate) fn stream_failed(&mut self, cx: &mut Context, id: StreamId, reason: &str) {
-        self.end_failed_stream(cx, id, reason, false);
-    }
-
-    /// Closes a failed stream, and reports the failure to its user. `refused`: the peer's port is closed.
-    pub(crate) fn end_failed_stream(&mut self, cx: &mut Context, id: StreamId, reason: &str, refused: bool) {
-        let Some(stream) = self.close_stream(cx, id) else { return };
+    /// Closes a failed stream, and notifies the layer above SWIM that uses it. SWIM handles its own streams from the result.
+    pub(crate) fn fail_stream(&mut self, cx: &mut Context, id: StreamId, reason: &str) -> Option<Stream> {
+        let stream = self.close_stream(cx, id)?;
         match stream.purpose {
-            Purpose::Join { id } | Purpose::Identify(FormerMember { join: Some(id), .. }) => {
-                self.join_failed(cx, id, stream.peer.to_string(), reason.into());
-            }
-            Purpose::Sync | Purpose::Identify(_) | Purpose::Reconnect | Purpose::Return => {
-                if refused && matches!(stream.purpose, Purpose::Sync) {
-                    self.on_sync_refused(cx, stream.peer);
-                }
-                cx.event(Event::SyncFailed { peer: stream.peer, reason: reason.into() });
-            }
-            Purpose::PortCheck(name) if refused => self.on_port_refused(cx, &name),
             Purpose::Registry => {
-                self.notices.push(Notice::SessionFailed { id, peer: stream.peer, reason: reason.into() });
+                cx.notices.push(Notice::SessionFailed { id, peer: stream.peer, reason: reason.into() });
             }
-            Purpose::Request => self.notices.push(Notice::RequestFailed { id, reason: reason.into() }),
-            Purpose::Transfer => self.notices.push(Notice::TransferFailed(id)),
-            Purpose::Ping { seq, .. } => {
-                if refused {
-                    self.on_ping_refused(cx, seq);
-                }
-                let outcome = if refused { StreamTrial::Refused } else { StreamTrial::Silent };
-                self.on_stream_trial(cx, seq, outcome);
-            }
-            Purpose::Accepted | Purpose::PortCheck(_) => {}
+            Purpose::Request => cx.notices.push(Notice::RequestFailed { id, reason: reason.into() }),
+            Purpose::Transfer => cx.notices.push(Notice::TransferFailed(id)),
+            _ => {}
         }
+        Some(stream)
     }
 
-    /// Refuses the input on a registry stream, and fails the stream.
+    /// Refuses the input on a stream that SWIM does not use, and fails the stream.
     pub(crate) fn refuse_stream(&mut self, cx: &mut Context, id: StreamId, refusal: Refusal) {
         let Some(stream) = self.streams.open.get(&id) else { return };
         let reason = refusal.to_string();
         cx.refuse(stream.peer, refusal);
-        self.stream_failed(cx, id, &reason);
+        self.fail_stream(cx, id, &reason);
     }
 
-    /// A stream has timed out.
-    pub(crate) fn on_stream_over(&mut self, cx: &mut Context, id: StreamId) {
-        let stream = self.streams.open.get(&id);
-        debug_assert!(stream.is_some(), "the deadline of a stream is cancelled when it closes");
-        let Some(stream) = stream else { return };
-        if matches!(stream.purpose, Purpose::Request) {
-            return self.stream_failed(cx, id, "no keep-alive was received");
-        }
-        let (peer, accepted) = (stream.peer, id.is_accepted());
-        if accepted {
-            cx.refuse(peer, Refusal::StreamTimedOut);
-        }
-        let mut reason = format!("dial tcp {peer}: i/o timeout");
-        let there = |member: &&Member| member.state == State::Alive && member.addr() == peer;
-        if matches!(stream.purpose, Purpose::Sync) && self.members.trie().iter().any(|member| there(&member))
-        {
-            reason.push_str(", although it responds over UDP: a firewall may be blocking TCP on that port");
-        }
-        self.stream_failed(cx, id, &reason);
+    /// Closes a stream whose outcome no longer matters.
+    pub(crate) fn drop_stream(&mut self, cx: &mut Context, id: StreamId) {
+        self.close_stream(cx, id);
     }
 }

@@ -2,7 +2,7 @@
 
 use smallvec::SmallVec;
 
-use crate::swim::table::member::{Member, State, Versions};
+use crate::members::member::{Member, State, Versions};
 
 /// Counts of the members SWIM knows, by the versions they speak. Clusters have one or two kinds.
 #[derive(Clone, Debug, Default)]
@@ -75,7 +75,7 @@ mod tests {
 
     use super::*;
     use crate::interface::lamport::LamportTime;
-    use crate::swim::table::member::{Identity, Status};
+    use crate::members::member::{Identity, Status};
 
     fn member(name: u8, speaks: u8, state: u8) -> Member {
         let addr = "127.0.0.1:1".parse().unwrap();

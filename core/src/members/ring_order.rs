@@ -5,8 +5,8 @@ use alloc::vec::Vec;
 
 use super::successors::{RINGS, on_ring};
 use crate::collections::trie::Trie;
-use crate::swim::spreading::rings::Successors;
-use crate::swim::table::member::{Identity, Member};
+use crate::members::member::{Identity, Member};
+use crate::members::successors::Successors;
 
 /// A view with more differences does without the order.
 const CHANGES_MAX: usize = 64;

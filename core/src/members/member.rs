@@ -9,10 +9,10 @@ use bytes::Bytes;
 use crate::collections::hash;
 use crate::collections::trie::Record;
 use crate::interface::lamport::LamportTime;
-use crate::swim::table::meta::{
+use crate::members::meta::{
     forwards_batches, has_fast_detection, is_on_rings, is_without, keeps_registry, takes_requests,
 };
-use crate::swim::table::tags::Tags;
+use crate::members::tags::Tags;
 
 pub use crate::wire::member::{Incarnation, State, Status, Versions};
 

@@ -12,9 +12,11 @@ use crate::collections::trie::{Pool, Record as _, Trie};
 use crate::context::release_if_empty;
 use crate::interface::time::Time;
 use crate::interface::view::View;
+use crate::members::local::LocalMember;
+use crate::members::member::{Identity, Member, State, Status};
+use crate::members::ring_order::RingOrder;
+use crate::members::successors::Successors;
 use crate::rng::Rng;
-use crate::swim::spreading::rings::{RingOrder, Successors};
-use crate::swim::table::member::{Identity, Member, State, Status};
 
 /// Up to this many members, random selection shuffles all of them.
 const FEW: usize = 32;
@@ -43,9 +45,10 @@ impl Departed {
     }
 }
 
-/// All members this node knows.
+/// All members this node knows, including itself.
 #[derive(Clone, Debug)]
 pub(crate) struct Members {
+    pub(crate) local: LocalMember,
     view: View,
     /// Members SWIM knows: every state but forgotten.
     known: usize,
@@ -72,9 +75,10 @@ pub(crate) struct Lent {
 }
 
 impl Members {
-    pub(crate) fn new(hash_seed: u64, me: Name) -> Self {
+    pub(crate) fn new(hash_seed: u64, local: LocalMember) -> Self {
         Members {
-            view: View::new(hash_seed, me),
+            view: View::new(hash_seed, local.name.clone()),
+            local,
             known: 0,
             statuses: [0; 5],
             departed: BTreeMap::new(),
@@ -92,17 +96,17 @@ impl Members {
     }
 
     /// A table that starts from a view in which all members are alive.
-    pub(crate) fn converged(view: &View, me: Name) -> Self {
+    pub(crate) fn converged(view: &View, local: LocalMember) -> Self {
         let mut statuses = [0; 5];
         statuses[Status::Alive as usize] = view.len() as u32;
-        Members { view: view.seen_by(me.clone()), known: view.len(), statuses, ..Self::new(0, me) }
+        Members { view: view.seen_by(local.name.clone()), known: view.len(), statuses, ..Self::new(0, local) }
     }
 
     pub(crate) const fn view(&self) -> &View {
         &self.view
     }
 
-    pub(crate) const fn set_duplicate(&mut self, is_duplicate: bool) {
+    pub(super) const fn set_duplicate(&mut self, is_duplicate: bool) {
         self.view.is_duplicate = is_duplicate;
     }
 

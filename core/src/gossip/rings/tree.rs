@@ -11,11 +11,13 @@ use bytes::Bytes;
 use super::{GossipUpdate, Id, Priority};
 use crate::collections::trie::Record as _;
 use crate::context::Context;
+use crate::gossip::Gossip;
+use crate::gossip::random::Class;
 use crate::interface::trace::Cause;
 use crate::interface::view::View;
-use crate::swim::Swim;
-use crate::swim::spreading::gossip::Class;
-use crate::swim::table::member::{Identity, State};
+use crate::members::member::{Identity, State};
+use crate::members::table::Members;
+use crate::transport::Transport;
 use crate::wire::digest;
 
 /// Children of a member. Most members are leaves, and 10,000 are at most four hops from the root.
@@ -61,28 +63,9 @@ impl Tree {
     }
 }
 
-impl Swim {
-    /// Maximum size of a batch.
-    pub(crate) fn batch_max(&self, cx: &Context) -> usize {
-        self.message_max(cx).saturating_sub(BATCH_OVERHEAD + self.me.len())
-    }
-
-    /// Sends one registry message, which is not forwarded on the rings.
-    pub(crate) fn send_to_member(&mut self, cx: &mut Context, to: &Identity, message: &[u8]) {
-        self.packets.begin().push(message);
-        cx.metrics.gossip_packets += 1;
-        self.finish_ring_packet(cx, to);
-    }
-
-    /// Sends `message` to this node's children. Members that miss it can request `stored` by its ID.
-    pub(crate) fn send_down(
-        &mut self,
-        cx: &mut Context,
-        tree: &mut Tree,
-        id: Id,
-        message: &[u8],
-        stored: Bytes,
-    ) {
+impl Gossip {
+    /// Stores a batch, so that members that miss it can request it by its ID.
+    pub(crate) fn store_batch(&mut self, cx: &mut Context, id: Id, stored: Bytes) {
         let update = GossipUpdate {
             id,
             class: Class::Registry,
@@ -98,19 +81,36 @@ impl Swim {
             depth_max: cx.config.queues.depth_max,
         };
         self.rings.add(cx, &update, None);
+    }
+
+    /// Sends a stored batch to this node's children.
+    pub(crate) fn send_down(
+        &self,
+        cx: &mut Context,
+        members: &Members,
+        transport: &mut Transport,
+        tree: &mut Tree,
+        id: Id,
+        message: &[u8],
+    ) {
         if tree.children.is_empty() {
             return;
         }
-        let has_room = message.len() <= self.batch_max(cx);
+        let has_room = message.len() <= batch_max(cx, members, transport);
         let previous = tree.previous.replace(id).filter(|id| has_room && self.rings.has_content(*id));
-        let parts = self.packets.begin();
+        let parts = transport.packets.begin();
         parts.push(message);
         if previous.is_some() {
-            parts.push_with(|out| digest::encode_have(&self.me, previous.into_iter(), out));
+            parts.push_with(|out| digest::encode_have(&members.local.name, previous.into_iter(), out));
         }
         for child in &tree.children {
             cx.metrics.gossip_packets += 1;
-            self.finish_ring_packet(cx, child);
+            transport.finish_ring_packet(cx, child);
         }
     }
+}
+
+/// Maximum size of a batch.
+pub(crate) fn batch_max(cx: &Context, members: &Members, transport: &Transport) -> usize {
+    transport.message_max(cx).saturating_sub(BATCH_OVERHEAD + members.local.name.len())
 }

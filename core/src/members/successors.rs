@@ -5,7 +5,7 @@ use alloc::sync::Arc;
 use smallvec::SmallVec;
 
 use crate::collections::hash;
-use crate::swim::table::member::{Identity, Member};
+use crate::members::member::{Identity, Member};
 
 /// Rings whose successor gets updates; each member receives this many copies.
 pub(crate) const FANOUT: usize = 3;
@@ -120,10 +120,16 @@ mod tests {
     use quickcheck_macros::quickcheck;
 
     use super::*;
+    use crate::config::Config;
     use crate::interface::lamport::LamportTime;
-    use crate::swim::spreading::rings::RingOrder;
-    use crate::swim::table::member::{State, Status, Versions};
-    use crate::swim::table::members::Members;
+    use crate::members::local::LocalMember;
+    use crate::members::member::{State, Status, Versions};
+    use crate::members::ring_order::RingOrder;
+    use crate::members::table::Members;
+
+    fn local(name: &str) -> LocalMember {
+        LocalMember::new(&Config::lan(name, ([10, 0, 0, 1], 7946).into()))
+    }
 
     /// A member; without the marker it is on no ring.
     fn member(members: &Members, name: &str, state: State, marked: bool) -> Member {
@@ -146,7 +152,7 @@ mod tests {
     /// After any change of members, the cached successors equal those of a full scan.
     #[quickcheck]
     fn they_are_remembered_as_long_as_they_are_right(steps: Vec<(u8, u8, bool)>) {
-        let mut members = Members::new(7, "me".into());
+        let mut members = Members::new(7, local("me"));
         members.put(member(&members, "me", State::Alive, true));
         for (name, state, marked) in steps {
             let state = [State::Alive, State::Alive, State::Suspect, State::Dead][usize::from(state % 4)];
@@ -160,7 +166,7 @@ mod tests {
     /// After any change of members, and after a rebuild.
     #[quickcheck]
     fn the_order_of_all_leads_to_the_same(steps: Vec<(u8, u8, bool)>) {
-        let mut members = Members::new(7, "me".into());
+        let mut members = Members::new(7, local("me"));
         let mut order = RingOrder::default();
         for i in 0..100 {
             members.put(member(&members, &format!("n{i}"), State::Alive, true));
@@ -187,7 +193,7 @@ mod tests {
 
     #[test]
     fn each_member_is_the_target_of_about_three() {
-        let mut all = Members::new(7, "".into());
+        let mut all = Members::new(7, local(""));
         for i in 0..200 {
             all.put(member(&all, &format!("n{i}"), State::Alive, true));
         }

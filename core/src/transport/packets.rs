@@ -12,9 +12,9 @@ use crate::config::Config;
 use crate::context::Context;
 use crate::interface::command::{CommandError, Encryption, Reply};
 use crate::interface::error::ConfigError;
+use crate::members::member::Identity;
 use crate::rng::Rng;
-use crate::swim::claims::refutations::PendingRefutations;
-use crate::swim::encrypting_peers::EncryptingPeers;
+use crate::transport::encrypting_peers::EncryptingPeers;
 use crate::wire::Keyring;
 use crate::wire::compound::Compound;
 use crate::wire::frame::{self, Side};
@@ -48,9 +48,9 @@ pub(crate) struct Scratch {
     pub(crate) plain: Vec<u8>,
     pub(crate) opener: Opener,
     /// The packet being put together.
-    pub(super) parts: Compound,
+    pub(crate) parts: Compound,
     /// The answer to the packet being read.
-    pub(super) refutations: PendingRefutations,
+    pub(crate) refutations: PendingRefutations,
     inner: Vec<u8>,
     closer: Closer,
     /// Packets handed out and not yet written are slices of this. Once they are dropped it is
@@ -59,6 +59,14 @@ pub(crate) struct Scratch {
     /// Size of the next allocation if they are still referenced; it doubles each time.
     chunk: usize,
     chunk_max: usize,
+}
+
+/// Refutations that the sender of the current packet has missed.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct PendingRefutations {
+    /// `None`: there are none.
+    pub(crate) to: Option<Arc<Identity>>,
+    pub(crate) alive: Compound,
 }
 
 impl Scratch {

@@ -6,7 +6,7 @@
 use alloc::vec::Vec;
 
 use crate::config::Config;
-use crate::swim::table::tags::Tags;
+use crate::members::tags::Tags;
 use crate::wire::limits::META_MAX;
 use crate::wire::msgpack::{Dialect, Reader, Writer};
 
