@@ -16,7 +16,9 @@ pub use decoder::{FrameDecoder, StreamRefusal};
 
 use super::keyring::{Keyring, NONCE};
 use super::limits::{SEAL_OVERHEAD, STREAM_SEAL_HEADER};
-use super::message::{Ack, ErrorMessage, MessageType, Ping, PushNode, PushPullHeader, UserHeader, malformed};
+use super::message::{
+    Ack, CanonicalRecord, ErrorMessage, MessageType, Ping, PushNode, PushPullHeader, UserHeader, malformed,
+};
 use super::msgpack::{Reader, Writer};
 use super::{compress, label, seal};
 use crate::config::Config;
@@ -94,11 +96,9 @@ pub struct PushNodes<'a> {
     left: usize,
 }
 
-impl<'a> Iterator for PushNodes<'a> {
-    type Item = Result<PushNode<'a>, Malformed>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        self.left = self.left.checked_sub(1)?;
+impl<'a> PushNodes<'a> {
+    #[inline(never)]
+    fn decode_any(&mut self) -> Result<PushNode<'a>, Malformed> {
         let start = self.reader.clone();
         let node = PushNode::decode_from(&mut self.reader);
         if node.is_err() {
@@ -106,10 +106,27 @@ impl<'a> Iterator for PushNodes<'a> {
             self.reader = start;
             if let Err(error) = self.reader.skip() {
                 self.left = 0;
-                return Some(Err(error));
+                return Err(error);
             }
         }
-        Some(node)
+        node
+    }
+}
+
+impl<'a> Iterator for PushNodes<'a> {
+    type Item = Result<PushNode<'a>, Malformed>;
+
+    #[inline]
+    fn next(&mut self) -> Option<Self::Item> {
+        self.left = self.left.checked_sub(1)?;
+        let rest = self.reader.rest();
+        if let Some(record) = CanonicalRecord::split(rest)
+            && let Some(node) = record.decode()
+        {
+            self.reader = Reader::new(&rest[record.len..]);
+            return Some(Ok(node));
+        }
+        Some(self.decode_any())
     }
 
     fn size_hint(&self) -> (usize, Option<usize>) {

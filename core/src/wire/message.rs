@@ -4,6 +4,7 @@
 //! behind the type byte and ignores what follows it, as Go does; `encode` writes the type byte and
 //! the fields in wire order, without allocating.
 
+mod canonical;
 mod flag;
 mod member;
 mod probe;
@@ -13,6 +14,7 @@ use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use bytes::BufMut;
 
+pub(super) use canonical::CanonicalRecord;
 pub(crate) use flag::Flag;
 pub use member::{Alive, Dead, Suspect};
 pub use probe::{Ack, IndirectPing, Nack, Ping, Source};

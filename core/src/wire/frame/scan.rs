@@ -1,12 +1,12 @@
 //! Finding the end of a plain stream message.
 
 use super::super::limits::REGISTRY_FRAME_MAX;
-use super::super::message::{MessageType, PushPullHeader, UserHeader, malformed};
+use super::super::message::{CanonicalRecord, MessageType, PushPullHeader, UserHeader, malformed};
 use super::super::msgpack::{Reader, Scanner};
 use super::Side;
 use crate::interface::error::Refusal;
 
-/// Walks a message as it arrives, no byte twice.
+/// Walks a message as it arrives, in linear time however it is cut.
 #[derive(Clone, Debug)]
 pub(super) struct MessageScan {
     kind: MessageType,
@@ -81,6 +81,12 @@ impl MessageScan {
                     };
                     *at += len;
                     *left -= 1;
+                    let allowed = &bytes[..bytes.len().min(self.max)];
+                    while *left > 0
+                        && let Some(next) = allowed.get(*at..).and_then(CanonicalRecord::split)
+                    {
+                        (*at, *left) = (*at + next.len, *left - 1);
+                    }
                     *record = Scanner::new(self.max.saturating_sub(*at));
                 }
                 Stage::Tail { start, end } => {
