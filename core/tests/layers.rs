@@ -64,7 +64,7 @@ const AGENT: [(&str, &[&str]); 4] = [
     ("daemon", &["start", "agent", "joining"]),
     ("api", &["consul rpc", "member_requests", "blued control_api ui"]),
     ("member", &["lookup", "federation", "event_hub", "handlers", "checks", "control dns_status persist"]),
-    ("runtime", &["counters env log simulation task threads util version", "os"]),
+    ("runtime", &["counters env files log simulation task threads util version", "os"]),
 ];
 
 const SIM: Rules = Rules {

@@ -6,11 +6,11 @@ mod unix;
 mod windows;
 
 #[cfg(unix)]
-pub(crate) use unix::{Lock, bind, create_private, lock};
+pub(crate) use unix::{Lock, bind, create_private, create_private_dir, is_same_file, lock};
 #[cfg(windows)]
 pub use windows::connect;
 #[cfg(windows)]
-pub(crate) use windows::{Lock, bind, create_private, lock};
+pub(crate) use windows::{Lock, bind, create_private, create_private_dir, is_same_file, lock};
 
 /// Whether an interface is down, or is a bridge to this host's containers or virtual machines.
 pub(crate) fn is_bridge_or_down(interface: &if_addrs::Interface) -> bool {

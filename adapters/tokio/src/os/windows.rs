@@ -68,6 +68,16 @@ pub(crate) fn lock(path: &Path) -> io::Result<Lock> {
     })
 }
 
+/// The directory inherits its permissions. Files with secrets get their own, from [`create_private`].
+pub(crate) fn create_private_dir(path: &Path) -> io::Result<()> {
+    std::fs::create_dir_all(path)
+}
+
+/// The standard library has no stable file IDs on Windows.
+pub(crate) fn is_same_file(a: &std::fs::Metadata, b: &std::fs::Metadata) -> bool {
+    (a.created().ok(), a.len()) == (b.created().ok(), b.len())
+}
+
 /// Binds a socket. A closed socket can keep its port until its pending I/O has been canceled, which happens
 /// asynchronously. A node that restarts at once must not fail because of that.
 pub(crate) fn bind(socket: &Socket, addr: SocketAddr) -> io::Result<()> {

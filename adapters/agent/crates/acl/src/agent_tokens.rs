@@ -8,7 +8,7 @@ use http::StatusCode;
 use serde::{Deserialize, Serialize};
 use tidings_agent_access::{ANONYMOUS, AgentTokens, Gate, Proof, SECRET_MAX};
 use tidings_agent_config::{AccessConfig, ConfigError};
-use tidings_agent_runtime::util::files;
+use tidings_agent_runtime::files;
 use tidings_agent_web::response::Response;
 
 use crate::input;

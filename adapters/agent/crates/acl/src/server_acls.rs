@@ -12,9 +12,8 @@ use tidings_agent_access::{
 use tidings_agent_catalog::LiveCatalog;
 use tidings_agent_config::RegistryConfig;
 use tidings_agent_runtime::log::Log;
-use tidings_agent_runtime::task;
 use tidings_agent_runtime::util::errors::FileError;
-use tidings_agent_runtime::util::files;
+use tidings_agent_runtime::{files, task};
 use tidings_agent_store::tracker::{Location, StoreState, StoreTracker};
 use tidings_agent_web::response::written;
 use tidings_core::registry::command::RegistryCommand;

@@ -6,7 +6,8 @@ use base64::Engine as _;
 use base64::alphabet::STANDARD as STANDARD_ALPHABET;
 use base64::engine::general_purpose::{GeneralPurpose, GeneralPurposeConfig, STANDARD};
 use bytes::Bytes;
-use tidings_agent_runtime::util::{files, text};
+use tidings_agent_runtime::files;
+use tidings_agent_runtime::util::text;
 
 use super::salvage::{self, FileContent};
 

@@ -6,7 +6,8 @@ use std::path::Path;
 
 use serde::de::{Deserializer as _, MapAccess, SeqAccess, Visitor};
 use serde_json::Value;
-use tidings_agent_runtime::util::{files, text};
+use tidings_agent_runtime::files;
+use tidings_agent_runtime::util::text;
 
 use super::input::file;
 

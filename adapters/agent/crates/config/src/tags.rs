@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use tidings_agent_runtime::util::{files, text};
+use tidings_agent_runtime::files;
+use tidings_agent_runtime::util::text;
 use tidings_core::Tags;
 
 use super::salvage::{self, FileContent};

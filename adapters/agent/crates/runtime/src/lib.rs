@@ -11,6 +11,7 @@ compile_error!(
 
 pub mod counters;
 pub mod env;
+pub mod files;
 pub mod log;
 pub mod os;
 #[cfg(feature = "simulation")]

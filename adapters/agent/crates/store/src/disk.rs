@@ -8,11 +8,10 @@ use std::sync::Arc;
 
 use nix::fcntl::Flock;
 use thiserror::Error;
-use tidings_agent_runtime::env;
+use tidings_agent_runtime::files::{AppendError, AppendFile, DISK};
 use tidings_agent_runtime::log::{Level, Log};
-use tidings_agent_runtime::util::append_file::{AppendError, AppendFile, back_up_damaged};
 use tidings_agent_runtime::util::errors::FileError;
-use tidings_agent_runtime::util::files;
+use tidings_agent_runtime::{env, files};
 use tidings_core::Time;
 use tidings_core::log::{Defect, Fault};
 use tidings_core::store::{Commit, Store, log};
@@ -86,7 +85,10 @@ impl Disk {
             Some(fault) if matches!(fault.defect, Defect::Foreign | Defect::Version(_)) => {
                 return Err(LogError::Unreadable { path, fault });
             }
-            Some(fault) => Some(back_up_damaged(&path, &bytes, good_len, fault)?),
+            Some(fault) => {
+                let level = if fault.defect == Defect::Torn { Level::Warn } else { Level::Err };
+                Some((level, DISK.back_up_damaged(&path, &bytes, good_len, fault).map_err(files::convert)?))
+            }
             None => None,
         };
         if store.index() == 0 {
@@ -111,7 +113,7 @@ impl Disk {
         Ok(OpenedLog {
             disk: Disk {
                 path,
-                file: AppendFile::new(file),
+                file: AppendFile::new(DISK, file),
                 is_unlinked: false,
                 len,
                 compacted_len,
@@ -136,7 +138,7 @@ impl Disk {
         // Drops the remains of a failed write.
         bytes.truncate(usize::try_from(self.len).unwrap_or(usize::MAX));
         files::replace_now(&self.path, &bytes)?;
-        (self.file, self.is_unlinked) = (AppendFile::open(&self.path)?, false);
+        (self.file, self.is_unlinked) = (files::open_for_append(&self.path)?, false);
         Ok(true)
     }
 
@@ -199,7 +201,7 @@ impl Disk {
             file.metadata().and_then(|meta| fs::rename(&compaction.path, &self.path).map(|()| meta.len()));
         let len = adopted.map_err(|error| FileError::new("rename", &compaction.path, error))?;
         files::sync_directory(&self.path);
-        (self.file, self.len, self.compacted_len) = (AppendFile::new(file), len, len);
+        (self.file, self.len, self.compacted_len) = (AppendFile::new(DISK, file), len, len);
         Ok(())
     }
 }
@@ -425,7 +427,7 @@ mod tests {
         let mut opened = open(dir.path()).unwrap();
         put(&mut opened, "a", b"1");
         // A device that is always full, and cannot be truncated.
-        let full = AppendFile::open(Path::new("/dev/full")).unwrap();
+        let full = files::open_for_append(Path::new("/dev/full")).unwrap();
         let file = std::mem::replace(&mut opened.disk.file, full);
         let Err(WriteError::Unknown(reason)) = opened.disk.append(b"lost") else { panic!("it is full") };
         assert!(reason.ends_with("no space left on device"), "{reason}");

@@ -21,8 +21,8 @@ use tidings_agent_command::flags::Switch as _;
 use tidings_agent_command::terminal::{Context as _, Failure, Terminal};
 use tidings_agent_config::POLICY_BYTES_MAX;
 use tidings_agent_runtime::env;
+use tidings_agent_runtime::files;
 use tidings_agent_runtime::util::errors::FileError;
-use tidings_agent_runtime::util::files;
 use tidings_client::consul::Node;
 
 use super::acl_import::Plan;

@@ -15,8 +15,8 @@ use tidings_agent_command::connection::web::{DatacenterFlag, HttpFlags, RequestE
 use tidings_agent_command::flags::Switch as _;
 use tidings_agent_command::terminal::{Context as _, Failure, Terminal};
 use tidings_agent_member::persist::offline_restore;
+use tidings_agent_runtime::files;
 use tidings_agent_runtime::util::errors::reason;
-use tidings_agent_runtime::util::files;
 use tidings_agent_runtime::util::quote::EscapedText;
 use tidings_agent_store::backup::archive::{self, Origin};
 use tidings_agent_store::backup::{ACLS_RESTORED, Backup, FILE_BYTES_MAX, RestoreReport};

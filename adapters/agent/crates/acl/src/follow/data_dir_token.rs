@@ -6,8 +6,8 @@ use std::path::PathBuf;
 
 use tidings_agent_access::cache::CachedToken;
 use tidings_agent_access::{Gate, Level, Proof, Resource, Rule, Scope, TokenSpec};
-use tidings_agent_runtime::env;
-use tidings_agent_runtime::util::{files, uuid};
+use tidings_agent_runtime::util::uuid;
+use tidings_agent_runtime::{env, files};
 use tidings_agent_store::tracker::StoreState;
 
 use crate::call::Shared;

@@ -10,11 +10,10 @@ use std::time::Duration;
 use thiserror::Error;
 use tidings_agent_access::Gate;
 use tidings_agent_access::cache::Version;
-use tidings_agent_runtime::env;
 use tidings_agent_runtime::threads::bulk;
 use tidings_agent_runtime::util::errors::FileError;
-use tidings_agent_runtime::util::files;
 use tidings_agent_runtime::util::mutex::lock;
+use tidings_agent_runtime::{env, files};
 use tokio::time::timeout;
 
 use super::saved::{BYTES_MAX, Owner, Position, Saved, Unusable};

@@ -6,8 +6,8 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use serde::{Deserialize, Serialize};
+use tidings_agent_runtime::files;
 use tidings_agent_runtime::util::errors::FileError;
-use tidings_agent_runtime::util::files;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 

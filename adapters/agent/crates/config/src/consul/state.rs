@@ -10,8 +10,8 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
+use tidings_agent_runtime::files;
 use tidings_agent_runtime::util::errors::FileError;
-use tidings_agent_runtime::util::files;
 
 use crate::keys;
 use crate::settings::sections::ConsulMode;

@@ -9,7 +9,8 @@ use serde_json::json;
 use tidings_agent_acl::model::Token;
 use tidings_agent_command::connection::web::part;
 use tidings_agent_command::terminal::{Context as _, Failure, Terminal};
-use tidings_agent_runtime::util::{files, text};
+use tidings_agent_runtime::files;
+use tidings_agent_runtime::util::text;
 
 use super::objects::required;
 use super::print::Output;

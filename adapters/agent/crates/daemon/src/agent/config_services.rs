@@ -11,10 +11,9 @@ use std::sync::Arc;
 
 use tidings_agent_catalog::LiveCatalog;
 use tidings_agent_config::Defined;
-use tidings_agent_runtime::task;
 use tidings_agent_runtime::threads::inspect_each;
 use tidings_agent_runtime::util::errors::FileError;
-use tidings_agent_runtime::util::files;
+use tidings_agent_runtime::{files, task};
 use tidings_core::registry::check::CheckSpec;
 use tidings_core::registry::command::{RegistryCommand, RegistryError};
 use tidings_core::registry::record::Kind;

@@ -12,10 +12,9 @@ use socket2::{Domain, SockAddr, Socket, Type};
 use tidings_agent_catalog::join_state::Readiness;
 use tidings_agent_config::Settings;
 use tidings_agent_member::control::Control;
-use tidings_agent_runtime::env;
 use tidings_agent_runtime::util::child_process::NOTIFY_SOCKET;
 use tidings_agent_runtime::util::errors::{FileError, reason};
-use tidings_agent_runtime::util::files;
+use tidings_agent_runtime::{env, files};
 use tokio::time::{sleep, timeout};
 
 use crate::agent::error::StartError;

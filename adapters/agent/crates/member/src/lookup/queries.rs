@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
+use tidings_agent_runtime::files;
 use tidings_agent_runtime::util::errors::FileError;
-use tidings_agent_runtime::util::files;
 use tidings_agent_runtime::util::mutex::lock;
 use tidings_agent_store::first_index;
 use tokio::sync::watch;

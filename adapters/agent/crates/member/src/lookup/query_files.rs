@@ -10,10 +10,8 @@ use std::path::{Path, PathBuf};
 
 use ring::digest::{SHA256, digest};
 use serde_json::Value;
-use tidings_agent_runtime::env;
-use tidings_agent_runtime::util::append_file::AppendFile;
 use tidings_agent_runtime::util::errors::FileError;
-use tidings_agent_runtime::util::files;
+use tidings_agent_runtime::{env, files};
 use tidings_agent_web::response;
 
 use super::query_set::{Changes, QuerySet};
@@ -83,7 +81,7 @@ impl SharedFiles {
         // Stays zero if the write fails or is canceled.
         if let Some(room) = std::mem::take(&mut self.log_room).checked_sub(line.len()) {
             let append = move |path: &Path| {
-                let appended = AppendFile::open(path)?.append(&line, true);
+                let appended = files::open_for_append(path)?.append(&line, true);
                 appended.map_err(|error| FileError::new("write", path, error.source))
             };
             if write_in_background(self.list.with_extension("log"), append).await.is_ok() {

@@ -1,4 +1,4 @@
-//! The data directory: its lock, the node's ID, and the log of registrations.
+//! The data directory: its lock, the node's ID, and the store's files.
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io;
@@ -6,20 +6,17 @@ use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use bytes::Bytes;
 use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
 use serde_json::Value;
+use tidings_agent_runtime::files;
 use tidings_agent_runtime::log::Log;
-use tidings_agent_runtime::util::append_file::{AppendFile, back_up_damaged};
 use tidings_agent_runtime::util::errors::FileError;
-use tidings_agent_runtime::util::files;
 use tidings_agent_store::announce::HostedStore;
 use tidings_agent_store::disk;
 use tidings_agent_store::local::Local;
 use tidings_agent_store::replicated::files::{KEYLESS_MARKER, ReplicaFiles};
 use tidings_agent_store::replicated::{ReplicaConfig, Replicated};
-use tidings_core::registry::log::{self, Defect};
 
 use super::error::DataError;
 use super::store_files::{self, Holds};
@@ -39,9 +36,9 @@ pub(super) const STORE_ID: &str = "store-id";
 pub(super) const DATACENTER: &str = "datacenter";
 
 /// An exclusively locked data directory.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct DataDir {
-    path: PathBuf,
+    pub(super) path: PathBuf,
     lock: Arc<Flock<File>>,
 }
 
@@ -134,30 +131,6 @@ impl DataDir {
         }
     }
 
-    /// The previous run's registrations, and a warning if their log was damaged.
-    ///
-    /// # Errors
-    /// The log is unreadable or has an unknown format, and must not be overwritten.
-    pub(crate) fn registrations(&self) -> Result<(Bytes, Option<String>), DataError> {
-        let path = self.log_path();
-        let mut bytes = match fs::read(&path) {
-            Ok(bytes) => bytes,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok((Bytes::new(), None)),
-            Err(error) => return Err(FileError::new("open", path, error).into()),
-        };
-        let replay = log::replay(&bytes);
-        let (good, fault) = (replay.good_len(), replay.fault());
-        let warning = match fault {
-            None => None,
-            Some(fault) if matches!(fault.defect, Defect::Foreign | Defect::Version(_)) => {
-                return Err(DataError::Unreadable { path, fault });
-            }
-            Some(fault) => Some(back_up_damaged(&path, &bytes, good, fault)?.1),
-        };
-        bytes.truncate(good);
-        Ok((bytes.into(), warning))
-    }
-
     /// Renames an invalid file of prepared queries, which the next change would overwrite. Returns a warning.
     ///
     /// # Errors
@@ -238,96 +211,11 @@ impl DataDir {
         let files = ReplicaFiles::new(&self.path, Arc::clone(&self.lock));
         Ok(Replicated::new(node, &config, files, predecessors, log.clone()))
     }
-
-    fn log_path(&self) -> PathBuf {
-        self.path.join("registrations.log")
-    }
-
-    pub fn log(&self) -> RegistrationLog {
-        RegistrationLog { path: self.log_path(), _lock: Arc::clone(&self.lock), file: None, fault: None }
-    }
-}
-
-/// The registration log. A successful write is durable.
-#[derive(Debug)]
-pub struct RegistrationLog {
-    path: PathBuf,
-    _lock: Arc<Flock<File>>,
-    /// `None` until the first `replace`.
-    file: Option<AppendFile>,
-    /// The error that blocks appends until the next `replace`.
-    fault: Option<String>,
-}
-
-impl RegistrationLog {
-    /// Appends, and waits until it is on disk.
-    ///
-    /// # Errors
-    /// The write failed. Later appends fail too until the log is replaced, because it now lacks a record.
-    pub fn append(&mut self, bytes: &[u8]) -> Result<(), String> {
-        if let Some(fault) = &self.fault {
-            return Err(fault.clone());
-        }
-        let written = match &mut self.file {
-            // The node then replaces the log.
-            Some(_) if !self.path.exists() => Err(io::Error::other("the file was removed")),
-            Some(file) => file.append(bytes, true).map_err(|error| error.source),
-            None => Err(io::Error::other("the log file has not been opened")),
-        };
-        written.map_err(|error| {
-            let fault = FileError::new("write", &self.path, error).to_string();
-            self.fault = Some(fault.clone());
-            fault
-        })
-    }
-
-    /// Whether nothing can be appended until the log is replaced.
-    pub(crate) const fn has_failed(&self) -> bool {
-        self.fault.is_some() || self.file.is_none()
-    }
-
-    /// Writes the log again if it was removed. Returns whether it was.
-    ///
-    /// # Errors
-    /// An I/O error.
-    pub fn restore(&mut self) -> Result<bool, String> {
-        let is_removed = self.fault.is_none() && !self.path.exists();
-        let Some(file) = self.file.as_ref().filter(|_| is_removed) else { return Ok(false) };
-        let bytes = file.read().map_err(|error| FileError::new("read", &self.path, error).to_string())?;
-        self.replace(&bytes).map(|()| true)
-    }
-
-    /// Replaces the log atomically.
-    ///
-    /// # Errors
-    /// An I/O error. The log is unchanged.
-    pub fn replace(&mut self, bytes: &[u8]) -> Result<(), String> {
-        files::replace_now(&self.path, bytes).map_err(|error| error.to_string())?;
-        // The open file is now unlinked: writes to it would be lost.
-        self.file = None;
-        self.file = Some(AppendFile::open(&self.path).map_err(|error| error.to_string())?);
-        self.fault = None;
-        Ok(())
-    }
 }
 
 #[cfg(test)]
 mod tests {
-    use tidings_core::registry::log::Entry;
-
     use super::*;
-
-    fn entry(key: &[u8]) -> Vec<u8> {
-        let mut bytes = Vec::new();
-        log::append(&mut bytes, Entry::Put { key, value: b"v" }).unwrap();
-        bytes
-    }
-
-    fn empty_log() -> Vec<u8> {
-        let mut bytes = Vec::new();
-        log::start(&mut bytes);
-        bytes
-    }
 
     #[test]
     fn a_directory_has_one_holder_and_one_id() {
@@ -354,37 +242,6 @@ mod tests {
     }
 
     #[test]
-    fn what_was_written_is_read_back_but_for_a_torn_end() {
-        let dir = tempfile::tempdir().unwrap();
-        let mut log = DataDir::open(dir.path()).unwrap().log();
-        assert!(log.append(&entry(b"a")).is_err(), "it was not begun");
-        log.replace(&empty_log()).unwrap();
-        log.append(&entry(b"a")).unwrap();
-        log.append(&entry(b"b")[..5]).unwrap();
-        drop(log);
-        let (bytes, warning) = DataDir::open(dir.path()).unwrap().registrations().unwrap();
-        assert_eq!(bytes, [empty_log(), entry(b"a")].concat());
-        assert!(warning.unwrap().contains("incomplete last write"));
-    }
-
-    #[test]
-    fn a_damaged_log_is_kept_aside_and_a_foreign_one_left_alone() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("registrations.log");
-        let mut bytes = [empty_log(), entry(b"a"), entry(b"b")].concat();
-        let last = bytes.len() - 1;
-        bytes[last] ^= 1;
-        fs::write(&path, &bytes).unwrap();
-        let (good, warning) = DataDir::open(dir.path()).unwrap().registrations().unwrap();
-        assert_eq!(good, [empty_log(), entry(b"a")].concat());
-        assert!(warning.unwrap().contains("registrations.damaged"));
-        assert_eq!(fs::read(dir.path().join("registrations.damaged")).unwrap(), bytes);
-        fs::write(&path, "hello, world").unwrap();
-        let error = DataDir::open(dir.path()).unwrap().registrations().unwrap_err().to_string();
-        assert!(error.contains("not a registration log"), "{error}");
-    }
-
-    #[test]
     fn prepared_queries_that_cannot_be_read_are_kept_aside() {
         let dir = tempfile::tempdir().unwrap();
         let (path, saved) = (dir.path().join("queries.json"), dir.path().join("queries.damaged"));
@@ -399,20 +256,5 @@ mod tests {
             assert!(warning.contains("queries.damaged"), "{warning}");
             assert!(!path.exists() && fs::read_to_string(&saved).unwrap() == damaged);
         }
-    }
-
-    #[test]
-    #[cfg_attr(not(target_os = "linux"), ignore = "needs /dev/full")]
-    fn after_a_failed_write_the_log_must_be_replaced() {
-        let dir = tempfile::tempdir().unwrap();
-        let mut log = DataDir::open(dir.path()).unwrap().log();
-        log.replace(&empty_log()).unwrap();
-        // A device that is always full.
-        log.file = Some(AppendFile::open(Path::new("/dev/full")).unwrap());
-        let error = log.append(&entry(b"a")).unwrap_err();
-        assert!(error.ends_with("no space left on device"), "{error}");
-        assert_eq!(log.append(&entry(b"b")), Err(error));
-        log.replace(&empty_log()).unwrap();
-        assert_eq!(log.append(&entry(b"c")), Ok(()));
     }
 }

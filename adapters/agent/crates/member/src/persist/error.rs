@@ -3,10 +3,12 @@
 use std::path::PathBuf;
 
 use thiserror::Error;
+use tidings_agent_runtime::files;
 use tidings_agent_runtime::util::errors::FileError;
 use tidings_agent_runtime::util::uuid::NoRandomBytes;
 use tidings_agent_store::LogError;
 use tidings_core::registry::log::Fault;
+use tidings_tokio::files::LoadError;
 
 /// Why a data directory cannot be used.
 #[derive(Debug, Error)]
@@ -50,4 +52,12 @@ pub enum DataError {
     /// No random ID could be generated.
     #[error(transparent)]
     NoId(#[from] NoRandomBytes),
+}
+
+pub(super) fn from_load_error(error: LoadError) -> DataError {
+    match error {
+        LoadError::File(error) => DataError::File(files::convert(error)),
+        LoadError::Unreadable { path, fault } => DataError::Unreadable { path, fault },
+        LoadError::NoSnapshot(path) => DataError::NoSnapshot(path),
+    }
 }

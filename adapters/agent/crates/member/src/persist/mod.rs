@@ -4,23 +4,23 @@ pub mod data_dir;
 mod error;
 pub mod offline_restore;
 pub mod recover;
-pub mod snapshot;
 pub mod store_files;
 mod writer;
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 
-use tidings_agent_config::AgentConfig;
+use tidings_agent_config::{AgentConfig, render_keyring};
+use tidings_agent_runtime::files::DISK;
 use tidings_agent_runtime::log::Log;
 use tidings_core::Config;
 use tidings_tokio::Options;
+use tidings_tokio::files::{KeyringFile, RegistrationLog, SnapshotFile, Writer};
 use tokio::sync::oneshot;
 
 use self::data_dir::DataDir;
 pub use self::error::DataError;
-use self::snapshot::SnapshotFile;
-use self::writer::Writer;
+use self::error::from_load_error;
+use self::writer::WriterTask;
 
 /// The members that the previous run knew.
 pub struct SnapshotMembers {
@@ -36,7 +36,7 @@ pub fn restore(
     core: &mut Config,
     options: &mut Options,
     log: &Log,
-) -> Result<(Writer, SnapshotMembers), DataError> {
+) -> Result<(WriterTask, SnapshotMembers), DataError> {
     if config.registry.is_on() {
         let id = match (&config.registry.consul.node_id, data) {
             (Some(id), _) => id.clone(),
@@ -45,8 +45,9 @@ pub fn restore(
         };
         core.registry.node.get_or_insert_default().id = id.as_str().into();
     }
-    if let Some(data) = data {
-        let (registrations, warning) = data.registrations()?;
+    let registration_log = data.map(|data| RegistrationLog::new(DISK, data.path.join(RegistrationLog::FILE)));
+    if let (Some(data), Some(file)) = (data, &registration_log) {
+        let (registrations, warning) = file.load().map_err(from_load_error)?;
         for warning in warning.into_iter().chain(data.check_queries()?) {
             log.warn("agent", format_args!("{warning}"));
         }
@@ -57,9 +58,21 @@ pub fn restore(
     }
     let (mut snapshot, mut known) = (None, Vec::new());
     if let Some(path) = &config.snapshot {
-        let (file, restored, delivered) =
-            SnapshotFile::open(path, core.rejoin_after_leave, core.members.max, log)?;
-        core.events.told = Some(Arc::new(delivered));
+        let (file, restored) =
+            SnapshotFile::open(DISK, path, core, |it| log.warn("serf", format_args!("{it}")))
+                .map_err(from_load_error)?;
+        if restored.left && core.rejoin_after_leave {
+            log.info("serf", format_args!("Ignoring previous leave in snapshot"));
+        } else if restored.left {
+            let advice = "use -join or -retry-join to join again, or use -rejoin to rejoin the members in the snapshot even \
+                 after a leave";
+            log.warn(
+                "agent",
+                format_args!(
+                    "Ignoring the members in the snapshot because this agent left its cluster: {advice}"
+                ),
+            );
+        }
         let registrations = std::mem::replace(&mut options.restored, restored).registrations;
         options.restored.registrations = registrations;
         snapshot = Some(file);
@@ -67,6 +80,8 @@ pub fn restore(
         known.retain(|(name, _)| *name != core.name);
     }
     let late = snapshot.as_mut().map(SnapshotFile::late_members);
-    let (keyring, registrations) = (config.keyring_file.clone(), data.map(DataDir::log));
-    Ok((Writer { keyring, registrations, snapshot, log: log.clone() }, SnapshotMembers { known, late }))
+    let encode = |keys: &[_]| render_keyring(keys).into_bytes();
+    let keyring = config.keyring_file.clone().map(|path| KeyringFile { disk: DISK, path, encode });
+    let writer = Writer::new(keyring, registration_log, snapshot);
+    Ok((WriterTask { writer, _data: data.cloned(), log: log.clone() }, SnapshotMembers { known, late }))
 }

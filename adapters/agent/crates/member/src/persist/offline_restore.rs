@@ -8,8 +8,9 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 
+use tidings_agent_runtime::files;
 use tidings_agent_runtime::util::errors::FileError;
-use tidings_agent_runtime::util::{files, uuid};
+use tidings_agent_runtime::util::uuid;
 use tidings_agent_store::backup::offline::restored_log;
 use tidings_agent_store::backup::{Backup, RestoreReport};
 use tidings_agent_store::{LogError, disk};

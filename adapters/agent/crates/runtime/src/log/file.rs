@@ -14,9 +14,10 @@ use std::time::{Duration, Instant};
 use nix::fcntl::{Flock, FlockArg};
 use nix::unistd::{AccessFlags, access};
 
+use crate::files;
 use crate::util::errors::FileError;
 use crate::util::mutex::lock;
-use crate::util::{files, unix_time};
+use crate::util::unix_time;
 
 /// Marks a file as ours, also for later versions.
 const FIRST_MESSAGE: &str = "Tidings started this log file";

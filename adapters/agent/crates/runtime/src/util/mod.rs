@@ -1,11 +1,9 @@
 //! Small utilities that have no knowledge of the agent.
 
-pub mod append_file;
 pub mod child_process;
 pub mod clients;
 pub mod duration;
 pub mod errors;
-pub mod files;
 pub mod flag_syntax;
 pub mod go;
 pub mod help_text;

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 use nix::fcntl::Flock;
 use tidings_agent_runtime::env;
-use tidings_agent_runtime::util::append_file::AppendFile;
+use tidings_agent_runtime::files::{AppendFile, open_for_append};
 use tidings_agent_runtime::util::errors::FileError;
 use tidings_agent_runtime::util::unix_time;
 use tidings_replica::{File, Keep};
@@ -107,7 +107,7 @@ impl ReplicaFiles {
 
     pub(super) async fn append(&self, bytes: Bytes) -> io::Result<()> {
         self.with(File::Log, move |path, open| {
-            let mut file = open.take().map_or_else(|| AppendFile::open(path), Ok)?;
+            let mut file = open.take().map_or_else(|| open_for_append(path), Ok)?;
             file.append(&bytes, true).map_err(|error| FileError::new("write", path, error.source))?;
             // Otherwise the write would be acknowledged, and lost in a restart.
             if !file.is_at(path) {

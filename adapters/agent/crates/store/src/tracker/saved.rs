@@ -6,8 +6,7 @@ use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 use tidings_agent_runtime::log::Log;
-use tidings_agent_runtime::task;
-use tidings_agent_runtime::util::files;
+use tidings_agent_runtime::{files, task};
 use tidings_tokio::Handle;
 use tokio::sync::watch;
 

@@ -12,10 +12,9 @@ use tidings_agent_catalog::base_action;
 use tidings_agent_config::{AgentConfig, ConfigError, StoreConfig};
 use tidings_agent_member::persist::DataError;
 use tidings_agent_member::persist::data_dir::QUERIES;
-use tidings_agent_member::persist::snapshot::is_foreign;
 use tidings_agent_member::persist::store_files::{self, Holds};
+use tidings_agent_runtime::files::{parent, writable};
 use tidings_agent_runtime::util::errors::{FileError, ListenError};
-use tidings_agent_runtime::util::files::{parent, writable};
 use tidings_agent_store::disk;
 use tidings_agent_store::tls::TlsError;
 use tidings_agent_web::Endpoint;
@@ -26,6 +25,7 @@ use tidings_core::registry::log::{self, Defect};
 use tidings_core::{Restored, Time, store};
 use tidings_net::tls;
 use tidings_replica::File;
+use tidings_tokio::files::is_foreign;
 
 use super::findings::Findings;
 

@@ -1,9 +1,20 @@
-//! Replaces files atomically. The agent uses these functions too; they are not for other programs.
+//! Keeps a node's state in files. The agent shares this code with `Options::data_dir`; it is not for other programs.
+
+mod append;
+mod disk;
+mod registrations;
+mod snapshot;
+mod writer;
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
+pub use self::append::{AppendError, AppendFile};
+pub use self::disk::{Disk, FileError, LoadError, write_in_place};
+pub use self::registrations::RegistrationLog;
+pub use self::snapshot::{SnapshotFile, is_foreign};
+pub use self::writer::{KeyringFile, Report, Writer};
 use crate::os;
 
 /// The file beside `path` that [`replace`] writes first.

@@ -1,15 +1,26 @@
-//! Replaces files, atomically where the system allows it, with permissions for their owner only.
+//! The agent's access to files, through the driver's code and a disk that the simulation can fail.
 
-use std::fs::{self, OpenOptions};
-use std::io::{self, Write as _};
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use nix::unistd::{AccessFlags, access};
-use tidings_tokio::files::temporary;
+pub use tidings_tokio::files::{AppendError, AppendFile};
+use tidings_tokio::files::{Disk, temporary, write_in_place};
 
-use super::errors::FileError;
-use super::text;
 use crate::env;
+use crate::util::errors::FileError;
+use crate::util::text;
+
+pub const DISK: Disk = Disk { before_write: env::before_write };
+
+/// The agent's released errors contain the type from `tidings-net`, on which the driver does not depend.
+pub fn convert(error: tidings_tokio::files::FileError) -> FileError {
+    FileError::new(error.operation, error.path, error.source)
+}
+
+pub fn open_for_append(path: &Path) -> Result<AppendFile, FileError> {
+    AppendFile::open(DISK, path).map_err(convert)
+}
 
 /// Replaces a file: writes and syncs a temporary file beside it, then renames that.
 ///
@@ -21,31 +32,14 @@ pub async fn replace(path: PathBuf, text: String) -> Result<(), FileError> {
     task.await.unwrap_or_else(|error| Err(FileError::new("write", path, error.into())))
 }
 
-/// Blocking version of [`replace`]. A file that cannot be renamed over, such as a bind mount in a container, is written in
-/// place, with the temporary file as a backup.
-///
-/// # Errors
-/// As for [`replace`].
+/// Blocking version of [`replace`].
 pub fn replace_now(path: &Path, content: &[u8]) -> Result<(), FileError> {
-    // Preserves symbolic links.
-    let path = &fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
-    let temporary = temporary(path);
-    let result = match env::before_write(content.len(), None)
-        .and_then(|()| tidings_tokio::files::replace(path, content))
-    {
-        Err(error) if is_fixed(path, error.kind()) => {
-            sync_directory(path);
-            write_in_place(path, content).map(|()| remove(&temporary))
-        }
-        Err(error) => {
-            remove(&temporary);
-            Err(error)
-        }
-        Ok(()) => Ok(()),
-    };
-    result.map_err(|error| FileError::new("write", path, error))?;
-    sync_directory(path);
-    Ok(())
+    DISK.replace(path, content).map_err(convert)
+}
+
+/// Copies a damaged file to `<path>.damaged`, and returns that path.
+pub fn set_aside(path: &Path) -> Result<PathBuf, FileError> {
+    DISK.set_aside(path).map_err(convert)
 }
 
 /// Syncs the directory that contains `path`.
@@ -70,18 +64,6 @@ pub fn restore(path: &Path, is_complete: impl Fn(&str) -> bool) {
     }
 }
 
-/// Copies a damaged file to `<path>.damaged`, and returns that path.
-///
-/// # Errors
-/// An I/O error, with the path.
-pub fn set_aside(path: &Path) -> Result<PathBuf, FileError> {
-    let bytes = fs::read(path).map_err(|error| FileError::new("open", path, error))?;
-    let mut backup = path.as_os_str().to_owned();
-    backup.push(".damaged");
-    replace_now(Path::new(&backup), &bytes)?;
-    Ok(backup.into())
-}
-
 /// Checks that a path can be written or created.
 pub fn writable(path: &Path) -> Result<(), FileError> {
     let existing = if path.exists() { path } else { parent(path) };
@@ -95,20 +77,6 @@ pub fn parent(path: &Path) -> &Path {
 /// Ignores errors: the file may not exist, and the next attempt replaces a leftover.
 fn remove(temporary: &Path) {
     let _ = fs::remove_file(temporary);
-}
-
-/// Whether the file exists but cannot be renamed over: it is a mount point, or its directory is read-only.
-fn is_fixed(path: &Path, error: io::ErrorKind) -> bool {
-    use io::ErrorKind::{CrossesDevices, PermissionDenied, ReadOnlyFilesystem, ResourceBusy};
-
-    matches!(error, ResourceBusy | CrossesDevices | PermissionDenied | ReadOnlyFilesystem) && path.is_file()
-}
-
-fn write_in_place(path: &Path, content: &[u8]) -> io::Result<()> {
-    let mut file = OpenOptions::new().write(true).open(path)?;
-    file.write_all(content)?;
-    file.set_len(content.len() as u64)?;
-    file.sync_all()
 }
 
 #[cfg(test)]

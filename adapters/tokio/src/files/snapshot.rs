@@ -1,23 +1,20 @@
-//! The snapshot file, in Serf's format, from which a restarted agent learns its previous members.
+//! The snapshot file, in Serf's format, from which a restarted node learns its previous members.
 //!
-//! The node produces the content (`core/docs/serf.md#snapshot`). It is written without buffering, so that an agent that is
+//! The node produces the content (`core/docs/serf.md#snapshot`). It is written without buffering, so that a node that is
 //! killed in a quiet cluster can rejoin too.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io::{self, Read};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
-use tidings_agent_runtime::log::Log;
-use tidings_agent_runtime::util::append_file::AppendFile;
-use tidings_agent_runtime::util::errors::FileError;
-use tidings_agent_runtime::util::files;
 use tidings_core::serf::snapshot::Snapshot;
 use tidings_core::serf::told::DeliveredEvents;
-use tidings_core::{Restored, Time};
+use tidings_core::{Config, Restored, Time};
 use tokio::sync::oneshot;
 
-use super::error::DataError;
+use super::{AppendFile, Disk, FileError, LoadError, Report};
 
 /// A larger file is not a snapshot: a million members take less.
 const SIZE_MAX: u64 = 256 << 20;
@@ -25,7 +22,9 @@ const SIZE_MAX: u64 = 256 << 20;
 const UNWRITTEN_MAX: usize = 1 << 20;
 
 /// An append-only file that is occasionally compacted.
-pub(super) struct SnapshotFile {
+#[derive(Debug)]
+pub struct SnapshotFile {
+    disk: Disk,
     path: PathBuf,
     /// `None`: the file must be rewritten.
     file: Option<AppendFile>,
@@ -36,24 +35,23 @@ pub(super) struct SnapshotFile {
     /// A file at the path is not the one that this run has read or written.
     is_detached: bool,
     late_members: Option<oneshot::Sender<Vec<(String, SocketAddr)>>>,
-    log: Log,
 }
 
 impl SnapshotFile {
-    /// Opens or creates the file, and reads the previous run's state.
+    /// Opens or creates the file, and reads the previous run's state. Its delivered events go into `config`.
     ///
     /// # Errors
     /// The file is unusable or is not a snapshot. It is not overwritten.
-    pub(super) fn open(
+    pub fn open(
+        disk: Disk,
         path: &Path,
-        rejoin: bool,
-        members_max: usize,
-        log: &Log,
-    ) -> Result<(SnapshotFile, Restored, DeliveredEvents), DataError> {
+        config: &mut Config,
+        warn: impl FnOnce(String),
+    ) -> Result<(SnapshotFile, Restored), LoadError> {
+        let (rejoin, members_max) = (config.rejoin_after_leave, config.members.max);
         let wrong = |error| FileError::new("open", path, error);
-        let mut options = OpenOptions::new();
-        let (mut file, is_writable) = match options.read(true).append(true).create(true).open(path) {
-            // The agent starts anyway: the first write logs the error, and later writes retry.
+        let (mut file, is_writable) = match AppendFile::options().create(true).open(path) {
+            // The node starts anyway: the first write logs the error, and later writes retry.
             Err(error) if is_temporary(&error) => (File::open(path).ok(), false),
             opened => (Some(opened.map_err(wrong)?), true),
         };
@@ -63,10 +61,10 @@ impl SnapshotFile {
         }
         let mut restored = Restored::read(&bytes, rejoin, members_max);
         if is_foreign(&bytes, &restored) {
-            return Err(DataError::NoSnapshot(path.to_owned()));
+            return Err(LoadError::NoSnapshot(path.to_owned()));
         }
         if restored.ignored > 0 || restored.torn {
-            let backup = match files::set_aside(path) {
+            let backup = match disk.set_aside(path) {
                 Ok(backup) => format!("the original file was saved as {}", backup.display()),
                 Err(error) => format!("failed to back up the file: {error}"),
             };
@@ -74,35 +72,31 @@ impl SnapshotFile {
                 0 => "ignoring the truncated last line".to_owned(),
                 ignored => format!("ignoring invalid lines ({ignored} in total)"),
             };
-            log.warn("serf", format_args!("{}: {lost}; {backup}", path.display()));
+            warn(format!("{}: {lost}; {backup}", path.display()));
             // Forces a rewrite before the next append.
             restored.torn = true;
         }
-        if restored.left && rejoin {
-            log.info("serf", format_args!("Ignoring previous leave in snapshot"));
-        } else if restored.left {
-            let advice = "use -join or -retry-join to join again, or use -rejoin to rejoin the members in the snapshot even \
-                 after a leave";
-            log.warn(
-                "agent",
-                format_args!(
-                    "Ignoring the members in the snapshot because this agent left its cluster: {advice}"
-                ),
-            );
-        }
-        let delivered = DeliveredEvents::read(&bytes, rejoin);
+        config.events.told = Some(Arc::new(DeliveredEvents::read(&bytes, rejoin)));
         let (path, unwritten) = (path.to_owned(), if is_writable { Vec::new() } else { bytes });
-        let (is_detached, log) = (file.is_none(), log.clone());
-        let file = file.filter(|_| is_writable).map(AppendFile::new);
+        let is_detached = file.is_none();
+        let file = file.filter(|_| is_writable).map(|file| AppendFile::new(disk, file));
         Ok((
-            SnapshotFile { path, file, unwritten, rejoin, members_max, is_detached, late_members: None, log },
+            SnapshotFile {
+                disk,
+                path,
+                file,
+                unwritten,
+                rejoin,
+                members_max,
+                is_detached,
+                late_members: None,
+            },
             restored,
-            delivered,
         ))
     }
 
     /// Receives the members of a snapshot that appears at the path later, as when its file system is mounted.
-    pub(super) fn late_members(&mut self) -> oneshot::Receiver<Vec<(String, SocketAddr)>> {
+    pub fn late_members(&mut self) -> oneshot::Receiver<Vec<(String, SocketAddr)>> {
         let (sender, members) = oneshot::channel();
         self.late_members = Some(sender);
         members
@@ -112,12 +106,18 @@ impl SnapshotFile {
     ///
     /// # Errors
     /// An I/O error. The next append retries the lines.
-    pub(super) fn append(&mut self, lines: &[u8], flush: bool) -> Result<(), FileError> {
+    pub(super) fn append(
+        &mut self,
+        lines: &[u8],
+        flush: bool,
+        report: &dyn Fn(Report),
+    ) -> Result<(), FileError> {
         self.unwritten.extend_from_slice(lines);
         if let Some(file) = self.file.take_if(|file| !file.is_at(&self.path)) {
             let path = self.path.display();
-            self.log
-                .warn("agent", format_args!("The snapshot {path} was removed or replaced: writing it again"));
+            report(Report::Repaired(format!(
+                "The snapshot {path} was removed or replaced: writing it again"
+            )));
             self.unwritten.splice(..0, file.read().unwrap_or_default());
             self.is_detached = true;
         }
@@ -173,12 +173,12 @@ impl SnapshotFile {
     }
 
     fn replace_all(&mut self) -> Result<(), FileError> {
-        if let Err(error) = self.adopt().and_then(|()| files::replace_now(&self.path, &self.unwritten)) {
+        if let Err(error) = self.adopt().and_then(|()| self.disk.replace(&self.path, &self.unwritten)) {
             self.compact_unwritten();
             return Err(error);
         }
         (self.unwritten, self.is_detached) = (Vec::new(), false);
-        self.file = Some(AppendFile::open(&self.path)?);
+        self.file = Some(AppendFile::open(self.disk, &self.path)?);
         Ok(())
     }
 
@@ -220,12 +220,12 @@ mod tests {
     fn a_snapshot_that_was_removed_is_there_again_with_all_it_had() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("serf.snapshot");
-        let log = Log::new(tidings_agent_runtime::log::Level::Info, None);
-        let (mut file, ..) = SnapshotFile::open(&path, false, 100, &log).unwrap();
-        file.append(b"alive: a 10.0.0.1:7946\n", false).unwrap();
+        let mut config = Config::lan("b", "10.0.0.2:7946".parse().unwrap());
+        let (mut file, _) = SnapshotFile::open(Disk::REAL, &path, &mut config, drop).unwrap();
+        file.append(b"alive: a 10.0.0.1:7946\n", false, &drop).unwrap();
         fs::remove_file(&path).unwrap();
-        file.append(b"clock: 7\n", false).unwrap();
-        file.append(b"clock: 8\n", false).unwrap();
+        file.append(b"clock: 7\n", false, &drop).unwrap();
+        file.append(b"clock: 8\n", false, &drop).unwrap();
         assert_eq!(fs::read_to_string(&path).unwrap(), "alive: a 10.0.0.1:7946\nclock: 7\nclock: 8\n");
     }
 }
