@@ -5,13 +5,13 @@ use tidings_core::{Actor, Config};
 use tidings_test_support::driver::actors::ActorHost;
 use tidings_test_support::driver::{Host, Hosted};
 use tidings_test_support::wait::TIMEOUT;
-use tidings_test_support::{actor_conformance, conformance, promises};
+use tidings_test_support::{actor_conformance, conformance, data_dir_tests, promises};
 
 struct Tested;
 
 impl Host for Tested {
-    fn start(config: Config, options: Options) -> (Handle, Events) {
-        spawn_with_events(config, options).unwrap()
+    fn try_start(config: Config, options: Options) -> Result<(Handle, Events), SpawnError> {
+        spawn_with_events(config, options)
     }
 
     fn wait<T>(future: impl Future<Output = T>) -> T {
@@ -33,3 +33,4 @@ impl ActorHost for Tested {
 conformance!(Hosted<Tested>);
 actor_conformance!(Tested);
 promises!(Tested);
+data_dir_tests!(Tested);

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use tidings_async_std::{Error, Events, Handle, Notice, Options, node};
+use tidings_async_std::{Error, Events, Handle, Notice, Options, SpawnError, node};
 use tidings_core::{Config, Event};
 use tidings_test_support::conformance;
 use tidings_test_support::driver::{Host, Hosted};
@@ -13,10 +13,10 @@ use tidings_test_support::wait::TIMEOUT;
 struct Smol;
 
 impl Host for Smol {
-    fn start(config: Config, options: Options) -> (Handle, Events) {
-        let (handle, events, task) = node(config, options).unwrap();
+    fn try_start(config: Config, options: Options) -> Result<(Handle, Events), SpawnError> {
+        let (handle, events, task) = node(config, options)?;
         smol::spawn(task).detach();
-        (handle, events)
+        Ok((handle, events))
     }
 
     fn wait<T>(future: impl Future<Output = T>) -> T {

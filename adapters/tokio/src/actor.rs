@@ -86,7 +86,7 @@ pub(crate) enum ActorWork {
 /// An [`ActorRunner`] without its type, so that the driver is compiled once for all actors.
 pub(crate) trait AnyActor: Send {
     /// Locks and reads the storage. `unlocked` is dropped when the actor and its last write have ended.
-    fn open_storage(&mut self, path: &Path, unlocked: oneshot::Sender<()>) -> Result<(), SpawnError>;
+    fn open_storage(&mut self, path: &Path, unlocked: Arc<oneshot::Sender<()>>) -> Result<(), SpawnError>;
     fn start(&mut self, now: Time, node: &Node);
     /// Returns whether the output was for the actor alone.
     fn handle_output(&mut self, now: Time, node: &Node, output: &Output) -> bool;
@@ -118,7 +118,7 @@ impl<A: Actor> HostedActor<A> {
 }
 
 impl<A: Actor> AnyActor for HostedActor<A> {
-    fn open_storage(&mut self, path: &Path, unlocked: oneshot::Sender<()>) -> Result<(), SpawnError> {
+    fn open_storage(&mut self, path: &Path, unlocked: Arc<oneshot::Sender<()>>) -> Result<(), SpawnError> {
         let failed = |error| SpawnError::Storage { path: path.to_owned(), error };
         let file = StorageFile::open(path, unlocked).map_err(failed)?;
         let opened = self.runner.open_storage(&file.read().map_err(failed)?);

@@ -218,6 +218,11 @@ impl<R: Runtime> Driver<R> {
                         actor.handle_persisted();
                     }
                 }
+                Some(Completion::DataDirWarning(text)) => {
+                    #[cfg(feature = "tracing")]
+                    tracing::warn!("{text}");
+                    self.events.send(Notice::DataDirWarning(text));
+                }
                 None => unreachable!("the driver holds a sender"),
             },
             Wake::Timer => self.on_timer(),
@@ -485,7 +490,7 @@ impl<R: Runtime> Driver<R> {
 }
 
 /// The node's contract holds by construction: time is monotonic, and stream IDs are unique.
-fn feed(node: &mut Node, now: Time, input: Input<'_>) {
+pub(crate) fn feed(node: &mut Node, now: Time, input: Input<'_>) {
     if let Err(misuse) = node.handle_input(now, input) {
         panic!("internal error: the driver passed invalid input to the node: {misuse}");
     }

@@ -43,7 +43,9 @@ pub enum SpawnError {
     SeedWithKeys,
     /// A setting requires persistence, but [`Options::persist`](crate::Options::persist) is not set. Contains the name
     /// of the setting.
-    #[error("{0} is enabled, but `Options::persist` is not set, so nothing would be saved")]
+    #[error(
+        "{0} is enabled, but `Options::persist` is not set, so nothing would be saved; set it, or `Options::data_dir`"
+    )]
     NoPersist(&'static str),
     /// The operating system could not provide a random seed.
     #[error("cannot get a random seed from the operating system: {0}")]
@@ -65,6 +67,15 @@ pub enum SpawnError {
     /// actor handles all requests from other members.
     #[error("the actor already handles all requests from other members: leave `Options::requests` unset")]
     TwoResponders,
+    /// [`Options::data_dir`](crate::Options::data_dir) could not be opened. No saved data was modified.
+    #[error("cannot use the data directory {}: {}", .path.display(), os_text(.error))]
+    DataDir {
+        /// The path of the directory.
+        path: PathBuf,
+        /// The I/O error. Its kind is `ResourceBusy` if another node is using the directory, `InvalidData` if a file is
+        /// unusable, or `InvalidInput` if the options conflict.
+        error: io::Error,
+    },
 }
 
 /// Why a request to a running node failed.

@@ -31,6 +31,9 @@ pub enum Notice {
     AddressLost(IpAddr),
     /// The host has regained the IP address that was reported in [`Notice::AddressLost`].
     AddressRestored(IpAddr),
+    /// A problem in [`Options::data_dir`](crate::Options::data_dir), as a message for your log. For example, a file was
+    /// damaged, or writes have begun to fail. The node keeps running, and retries the writes.
+    DataDirWarning(String),
 }
 
 /// A subscription that yields a node's events in order, starting from when you subscribed.

@@ -88,6 +88,7 @@ mod bind;
 mod checks;
 mod clock;
 mod completion;
+mod data_dir;
 mod driver;
 mod error;
 mod events;

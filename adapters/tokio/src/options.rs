@@ -28,6 +28,22 @@ pub struct Options {
     /// Set a seed to make tests repeatable. A node with both a fixed seed and gossip keys fails to start, because
     /// encryption nonces are derived from the seed.
     pub seed: Option<[u8; 32]>,
+    /// The directory in which the node keeps its state across restarts. If `None` (the default), the node writes no files.
+    /// The node creates the directory if necessary, and locks it, so that no other node can use it at the same time.
+    ///
+    /// | The node saves | After a restart |
+    /// | --- | --- |
+    /// | The known members | It rejoins through up to 16 of them, and retries until you call [`seek`](crate::Handle::seek). After a leave, it starts alone, unless [`rejoin_after_leave`](tidings_core::Config::rejoin_after_leave) is set |
+    /// | Which events it has delivered | It skips them. To rule out duplicates after a crash too, set [`order_within`](tidings_core::config::Events::order_within) |
+    /// | Its services, checks and properties | It publishes them again, as with [`durable`](tidings_core::config::Registry::durable) |
+    /// | The gossip keys, once they have changed | They replace the configured keys |
+    ///
+    /// If the disk is full, the node stays in its cluster. Registrations and key changes then fail with the file's name and
+    /// the cause, and subscribers get a [`DataDirWarning`](crate::Notice::DataDirWarning).
+    ///
+    /// This option replaces [`persist`](Self::persist) and [`restored`](Self::restored). An actor's data still needs
+    /// [`actor_storage`](Self::actor_storage), which may name a file in this directory.
+    pub data_dir: Option<PathBuf>,
     /// The data that your application saved for this node before a restart (see [`persist`](Self::persist)). The node
     /// uses the data to avoid delivering old events again, for example. The default is empty. Restoring does not rejoin
     /// the cluster; for that, call [`Handle::rejoin`](crate::Handle::rejoin).
@@ -48,8 +64,8 @@ pub struct Options {
     /// The channel on which the node asks your application to save data that must survive a restart: a snapshot of
     /// known members and logical clocks, the gossip keys, and service registrations. The default is `None`.
     ///
-    /// Required if the configuration enables `snapshot`, `security.persist_keyring` or `registry.durable`. This crate's
-    /// `remember` example shows how to save and restore the data.
+    /// Use it to store the data elsewhere than in a [`data_dir`](Self::data_dir). One of the two is required if the
+    /// configuration enables `snapshot`, `security.persist_keyring` or `registry.durable`.
     pub persist: Option<mpsc::Sender<PersistRequest>>,
     /// The channel on which the node asks your application to run registered health checks. If the channel is `None`
     /// (the default) or full, a check that is due gets the status critical.
@@ -73,6 +89,7 @@ impl Default for Options {
             bind: None,
             interface: None,
             seed: None,
+            data_dir: None,
             restored: Restored::default(),
             events_max: 1024,
             stream_backlog_max: 64 << 20,

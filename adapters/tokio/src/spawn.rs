@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use tidings_core::{Actor, Config, Node, Time};
+use tidings_core::{Actor, Command, Config, Input, Node, Time, Token};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use crate::accept::Acceptor;
@@ -13,7 +13,8 @@ use crate::actor::{ActorHandle, AnyActor, HostedActor};
 use crate::bind::complete_advertise;
 use crate::checks::Checks;
 use crate::clock::{Clock, SharedClock, Timer};
-use crate::driver::{Driver, Waiters};
+use crate::data_dir::{DataDir, former_members};
+use crate::driver::{Driver, Waiters, feed};
 use crate::error::SpawnError;
 use crate::events::{Events, Publisher};
 use crate::handle::Handle;
@@ -125,15 +126,18 @@ pub fn node<R: Runtime>(
 
 fn create<R: Runtime>(
     mut config: Config,
-    options: Options,
+    mut options: Options,
     runtime: R,
     mut actor: Option<Box<dyn AnyActor>>,
 ) -> Result<(Handle, Events, impl Future<Output = ()> + Send + 'static), SpawnError> {
     config.requests.enabled |= options.requests.is_some() || actor.is_some();
     config.registry.enabled |= config.requests.enabled;
     config.validate()?;
-    check(&config, &options)?;
     let (unlocker, unlocked) = oneshot::channel();
+    let (unlocker, path) = (Arc::new(unlocker), options.data_dir.take());
+    let data_dir =
+        path.map(|path| DataDir::open(path, &mut config, &mut options, unlocker.clone())).transpose()?;
+    check(&config, &options)?;
     if let (Some(actor), Some(path)) = (&mut actor, &options.actor_storage) {
         actor.open_storage(path, unlocker)?;
     }
@@ -148,10 +152,16 @@ fn create<R: Runtime>(
     let config = Arc::new(config);
     let clock = Clock::start(&runtime);
     let seed = options.seed.map_or_else(|| runtime.rng_seed(), Ok).map_err(SpawnError::Random)?;
-    let node = Node::restore(config.clone(), seed, Time::ZERO, &options.restored)?;
+    let mut node = Node::restore(config.clone(), seed, Time::ZERO, &options.restored)?;
     let counters = Arc::new(Counters::default());
     let (requests, requested) = mpsc::channel(REQUESTS_MAX);
     let (completer, completions) = mpsc::unbounded_channel();
+    if let Some(data_dir) = data_dir {
+        // No caller gets this token.
+        let (token, command) = (Token(0), Command::Seek(former_members(&config.name, &options.restored)));
+        feed(&mut node, Time::ZERO, Input::Command { token, command });
+        runtime.spawn(data_dir.run(runtime.clone(), completer.clone()));
+    }
     let (ended, ender) = EndWatcher::new();
     let (events, subscription) =
         Publisher::new(options.events_max.clamp(1, 1 << 20), config.registry.enabled);

@@ -3,6 +3,7 @@
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use tidings_core::log::HEADER;
 use tokio::sync::oneshot;
@@ -17,12 +18,12 @@ pub(crate) struct StorageFile {
     path: PathBuf,
     _lock: Lock,
     /// Dropped after the lock.
-    _unlocked: oneshot::Sender<()>,
+    _unlocked: Arc<oneshot::Sender<()>>,
 }
 
 impl StorageFile {
     /// Locks the file, which need not exist. `unlocked` is dropped when another node can open it.
-    pub(crate) fn open(path: &Path, unlocked: oneshot::Sender<()>) -> io::Result<Self> {
+    pub(crate) fn open(path: &Path, unlocked: Arc<oneshot::Sender<()>>) -> io::Result<Self> {
         // A symbolic link stays one, and shares the lock of its target.
         let path = fs::canonicalize(path).or_else(|_| std::path::absolute(path))?;
         if fs::metadata(&path).is_ok_and(|found| !found.is_file()) {

@@ -6,7 +6,7 @@ use tidings_core::{Actor, Config};
 use tidings_test_support::driver::actors::ActorHost;
 use tidings_test_support::driver::{Host, Hosted};
 use tidings_test_support::wait::TIMEOUT;
-use tidings_test_support::{actor_conformance, conformance, promises};
+use tidings_test_support::{actor_conformance, conformance, data_dir_tests, promises};
 use tidings_tokio::{ActorHandle, Events, Handle, Options, SpawnError, spawn_with_events};
 use tokio::runtime::Runtime;
 
@@ -15,9 +15,9 @@ static TOKIO: LazyLock<Runtime> = LazyLock::new(|| Runtime::new().unwrap());
 struct Tested;
 
 impl Host for Tested {
-    fn start(config: Config, options: Options) -> (Handle, Events) {
+    fn try_start(config: Config, options: Options) -> Result<(Handle, Events), SpawnError> {
         let _inside = TOKIO.enter();
-        spawn_with_events(config, options).unwrap()
+        spawn_with_events(config, options)
     }
 
     fn wait<T>(future: impl Future<Output = T>) -> T {
@@ -39,3 +39,4 @@ impl ActorHost for Tested {
 conformance!(Hosted<Tested>);
 actor_conformance!(Tested);
 promises!(Tested);
+data_dir_tests!(Tested);

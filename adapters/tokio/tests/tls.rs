@@ -266,7 +266,7 @@ mod promises {
     use std::sync::LazyLock;
 
     use tidings_test_support::driver::Host;
-    use tidings_tokio::{Events, Handle};
+    use tidings_tokio::{Events, Handle, SpawnError};
     use tokio::runtime::Runtime;
 
     use super::*;
@@ -281,9 +281,9 @@ mod promises {
     struct Tested;
 
     impl Host for Tested {
-        fn start(config: Config, options: Options) -> (Handle, Events) {
+        fn try_start(config: Config, options: Options) -> Result<(Handle, Events), SpawnError> {
             let _entered = RUNTIME.enter();
-            TLS.spawn(config, options).unwrap()
+            TLS.spawn(config, options)
         }
 
         fn wait<T>(future: impl Future<Output = T>) -> T {

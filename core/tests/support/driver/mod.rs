@@ -1,6 +1,7 @@
 //! Tests that the driver must pass on every async runtime.
 
 pub mod actors;
+pub mod data_dir;
 #[path = "../../../../adapters/tokio/docs/hits.rs"]
 pub mod hits;
 pub mod promises;
@@ -12,12 +13,15 @@ use std::net::SocketAddr;
 use crate::conformance::{Delivery, Peer};
 use tidings_core::registry::RegistryView;
 use tidings_core::{Command, CommandError, Config, Reply, View};
-use tidings_tokio::{Error, Events, Handle, Notice, Options};
+use tidings_tokio::{Error, Events, Handle, Notice, Options, SpawnError};
 
 /// A runtime to test on.
 pub trait Host {
     /// Starts a node on it.
-    fn start(config: Config, options: Options) -> (Handle, Events);
+    fn try_start(config: Config, options: Options) -> Result<(Handle, Events), SpawnError>;
+    fn start(config: Config, options: Options) -> (Handle, Events) {
+        Self::try_start(config, options).unwrap()
+    }
     /// Runs a future to completion, within the tests' timeout.
     fn wait<T>(future: impl Future<Output = T>) -> T;
 }

@@ -4,7 +4,6 @@
 /// Release, file, and the checksum of the file in that release. A checksum is never updated.
 const EXAMPLES: &[(&str, &str, u32)] = &[
     ("da6d756", "adapters/tokio/examples/embed.rs", 0x1e42_1f4d),
-    ("da6d756", "adapters/tokio/examples/remember.rs", 0x37b9_6747),
     ("da6d756", "core/examples/mio.rs", 0xb549_ea57),
     ("da6d756", "core/examples/own_simulator.rs", 0x0928_7a15),
     ("da6d756", "core/examples/tick.rs", 0xf990_ebef),

@@ -9,7 +9,6 @@ mod mio;
 #[path = "../../../../../core/examples/own_simulator.rs"]
 mod own_simulator;
 #[expect(dead_code, reason = "it runs until Ctrl-C")]
-#[path = "../../../../../adapters/tokio/examples/remember.rs"]
 mod remember;
 #[path = "../../../../../sim/examples/rider.rs"]
 mod rider;

@@ -1,0 +1,177 @@
+//! [`Options::data_dir`]: loads the state of the previous run, and saves that of this run.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+use std::{fs, io};
+
+use bytes::Bytes;
+use tidings_core::log::{self, Entry};
+use tidings_core::{Config, Restored, Seeds};
+use tokio::sync::{mpsc, oneshot};
+
+use crate::completion::Completion;
+use crate::error::SpawnError;
+use crate::files::{Disk, FileError, KeyringFile, LoadError, RegistrationLog, Report, SnapshotFile, Writer};
+use crate::options::Options;
+use crate::os::{self, Lock};
+use crate::persist::PersistRequest;
+use crate::runtime::{Alarm as _, Runtime};
+
+/// Maximum number of saved members to rejoin through. Each one that responds costs a full state exchange.
+const SEEDS_MAX: usize = 16;
+const REJOIN_INTERVAL: Duration = Duration::from_secs(30);
+
+pub(crate) struct DataDir {
+    writer: Writer,
+    requests: mpsc::Receiver<PersistRequest>,
+    warnings: Vec<String>,
+    _lock: Lock,
+    /// Dropped after the lock.
+    _unlocked: Arc<oneshot::Sender<()>>,
+}
+
+impl DataDir {
+    /// Locks the directory, loads its files into `config` and `options`, and turns on persistence in both.
+    pub(crate) fn open(
+        path: PathBuf,
+        config: &mut Config,
+        options: &mut Options,
+        unlocked: Arc<oneshot::Sender<()>>,
+    ) -> Result<Self, SpawnError> {
+        // The program may change its working directory later.
+        let opened = std::path::absolute(&path).and_then(|dir| Self::load(&dir, config, options, unlocked));
+        opened.map_err(|error| SpawnError::DataDir { path, error })
+    }
+
+    fn load(
+        dir: &Path,
+        config: &mut Config,
+        options: &mut Options,
+        unlocked: Arc<oneshot::Sender<()>>,
+    ) -> io::Result<Self> {
+        if options.persist.is_some() || options.restored != Restored::default() {
+            let why = "it replaces `Options::persist` and `Options::restored`, so leave those unset";
+            return Err(io::Error::new(io::ErrorKind::InvalidInput, why));
+        }
+        let (lock, disk, mut warnings) = (lock(dir)?, Disk::REAL, Vec::new());
+        let keyring = KeyringFile { disk, path: dir.join("keyring.log"), encode: encode_keys };
+        if let Some(saved) = read_keys(&keyring.path)? {
+            if !config.security.keys.iter().all(|key| saved.contains(key)) {
+                warnings.push(format!(
+                    "Ignoring a configured gossip key that is not in {}. Update the configuration, or delete that file",
+                    keyring.path.display()
+                ));
+            }
+            config.security.keys = saved;
+        }
+        let (snapshot, restored) =
+            SnapshotFile::open(disk, &dir.join("snapshot"), config, |it| warnings.push(it)).map_err(to_io)?;
+        options.restored = restored;
+        let registrations =
+            config.registry.enabled.then(|| RegistrationLog::new(disk, registrations_path(dir)));
+        if let Some(file) = &registrations {
+            let (bytes, warning) = file.load().map_err(to_io)?;
+            options.restored.registrations = bytes;
+            warnings.extend(warning);
+        }
+        config.snapshot = true;
+        config.security.persist_keyring = true;
+        config.registry.durable = config.registry.enabled;
+        let (sender, requests) = mpsc::channel(Writer::QUEUE_MAX);
+        options.persist = Some(sender);
+        let writer = Writer::new(Some(keyring), registrations, Some(snapshot));
+        Ok(DataDir { writer, requests, warnings, _lock: lock, _unlocked: unlocked })
+    }
+
+    /// Writes until the node has stopped and its last request is done.
+    pub(crate) async fn run(mut self, runtime: impl Runtime, node: mpsc::UnboundedSender<Completion>) {
+        let warn = move |text| drop(node.send(Completion::DataDirWarning(text)));
+        self.warnings.drain(..).for_each(&warn);
+        let mut alarm = runtime.alarm();
+        loop {
+            let mut batch = Vec::new();
+            alarm.set(runtime.now() + Writer::RECHECK);
+            tokio::select! {
+                biased;
+                count = self.requests.recv_many(&mut batch, Writer::BATCH_MAX) => if count == 0 { return },
+                () = alarm.rings() => {}
+            }
+            let ((sender, written), warn) = (oneshot::channel(), warn.clone());
+            // The lock goes along, so that a write which outlives the runtime still excludes other nodes.
+            runtime.spawn_blocking(move || {
+                self.writer.write(batch, &|report| match report {
+                    Report::Repaired(text) | Report::Failing(text) => warn(text),
+                    Report::Recovered => {}
+                });
+                drop(sender.send(self));
+            });
+            let Ok(dir) = written.await else { return };
+            self = dir;
+        }
+    }
+}
+
+/// The saved members to rejoin through. They are spread over the list, because similar names tend to fail together, and
+/// start after this node's name, so that the members of a large cluster choose different ones.
+pub(crate) fn former_members(name: &str, restored: &Restored) -> Seeds {
+    let (before, after) = restored.alive.split_at(restored.alive.partition_point(|it| *it.0 < *name));
+    let others = after.iter().chain(before).filter(|it| it.0 != name);
+    let sample = others.step_by(restored.alive.len().div_ceil(SEEDS_MAX).max(1));
+    let mut seeds = Seeds::new(sample.map(|(name, addr)| format!("{name}/{addr}")), REJOIN_INTERVAL);
+    seeds.former_members = true;
+    seeds
+}
+
+/// An agent locks the same file.
+fn lock(dir: &Path) -> io::Result<Lock> {
+    os::create_private_dir(dir).and_then(|()| os::lock(&dir.join("lock"))).map_err(|error| {
+        match error.kind() {
+            io::ErrorKind::WouldBlock => io::Error::new(
+                io::ErrorKind::ResourceBusy,
+                "another node is using it; give each node its own directory",
+            ),
+            io::ErrorKind::AlreadyExists => io::ErrorKind::NotADirectory.into(),
+            _ => error,
+        }
+    })
+}
+
+/// Programs that copied the `remember` example of 0.5.0 or earlier have a file without the extension.
+fn registrations_path(dir: &Path) -> PathBuf {
+    let (path, earlier) = (dir.join(RegistrationLog::FILE), dir.join("registrations"));
+    if !path.exists() && earlier.is_file() { earlier } else { path }
+}
+
+/// One log entry per gossip key, starting with the primary key.
+fn encode_keys(keys: &[Bytes]) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    log::start(&mut bytes);
+    for key in keys {
+        log::append(&mut bytes, Entry::Put { key, value: &[] }).expect("a gossip key has at most 32 bytes");
+    }
+    bytes
+}
+
+/// A damaged file is an error, because the configured keys may have been retired.
+fn read_keys(path: &Path) -> io::Result<Option<Vec<Bytes>>> {
+    let bytes = match fs::read(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        read => read.map_err(|error| to_io(FileError::new("open", path, error).into()))?,
+    };
+    let keys = Vec::from_iter(log::replay(&bytes).entries().filter_map(|entry| match entry {
+        Entry::Put { key, .. } => Some(Bytes::copy_from_slice(key)),
+        _ => None,
+    }));
+    if keys.is_empty() || encode_keys(&keys) != bytes {
+        let why = "keyring.log is damaged, or from a later version; delete it, and configure the cluster's current gossip keys";
+        return Err(io::Error::new(io::ErrorKind::InvalidData, why));
+    }
+    Ok(Some(keys))
+}
+
+fn to_io(error: LoadError) -> io::Error {
+    let kind =
+        if let LoadError::File(file) = &error { file.source.kind() } else { io::ErrorKind::InvalidData };
+    io::Error::new(kind, error)
+}
