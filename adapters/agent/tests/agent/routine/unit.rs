@@ -28,7 +28,9 @@ fn crashes_and_restarts_keep_sessions_and_a_shutdown_leaves() {
     let delay = setting("Service", "RestartSec").strip_suffix("ms").unwrap().parse().unwrap();
 
     let (dir, store, host) = (tempfile::tempdir().unwrap(), Host::new(), Host::new());
-    let (_, advice) = include_str!("../../../docs/cloud.md").split_once("come and go:\n\n```hcl\n").unwrap();
+    let (_, advice) = include_str!("../../../docs/cloud.md")
+        .split_once("<!-- test: short-lived instances -->\n```hcl\n")
+        .unwrap();
     fs::write(dir.path().join("cloud.hcl"), advice.split_once("```").unwrap().0).unwrap();
     let _store = store.start(dir.path(), "store", &["-store", "-data-dir=store"]);
     let flags = ["-data-dir=b", "-config-file=cloud.hcl", &format!("-retry-join={}", store.gossip)];
