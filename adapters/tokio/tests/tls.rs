@@ -2,16 +2,18 @@
 
 mod support;
 
+use std::hash::{BuildHasher as _, RandomState};
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
-use tidings_core::{Config, Status};
+use tidings_core::{Config, QueryParams, Status};
 use tidings_test_support::driver::hits::Hits;
 use tidings_test_support::loopback::own_port;
-use tidings_tokio::{Options, Tls};
+use tidings_tokio::{Options, QueryItem, Tls};
 use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
+use tokio::task::JoinSet;
 
 use self::support::{
     Ca, DATAGRAMS, LOCALHOST, Member, STREAM, accept, config, pem, soon, until, until_closed,
@@ -57,6 +59,34 @@ async fn members_exchange_events_and_properties_without_udp() {
         until(|| member.node.property("b", "load").as_deref() == Some("0.7")).await;
     }
     assert!(udp.try_recv_from(&mut [0; 2048]).is_err());
+}
+
+#[tokio::test]
+async fn a_burst_of_queries_loses_no_acks() {
+    let ca = Ca::new("cluster");
+    let [a, b, c] = ["a", "b", "c"].map(|name| ca.start(config(name)));
+    for (member, name) in [(&b, "b"), (&c, "c")] {
+        member.join(a.addr()).await.unwrap();
+        a.until_status(name, Status::Alive).await;
+    }
+    let mut queries = JoinSet::new();
+    for _ in 0..300 {
+        let node = a.node.clone();
+        queries.spawn(async move {
+            let params = QueryParams {
+                name: "load".into(),
+                ack: true,
+                timeout: Duration::from_secs(10),
+                ..QueryParams::default()
+            };
+            let (mut items, mut acks) = (node.query(params).await.unwrap(), 0);
+            while acks < 3 && matches!(items.next().await, Some(QueryItem::Ack { .. })) {
+                acks += 1;
+            }
+            acks
+        });
+    }
+    assert_eq!(queries.join_all().await.iter().sum::<usize>(), 900);
 }
 
 #[tokio::test]
@@ -168,6 +198,14 @@ async fn a_full_queue_for_one_peer_does_not_block_the_others() {
     let _frozen = add_frozen_member(&ca, &a).await;
     soon(async {
         while a.node.socket_metrics().send_errors < 10 {
+            // The queue must fill up before the frozen member is declared failed.
+            let mut burst = JoinSet::new();
+            for node in vec![a.node.clone(); 50] {
+                let noise =
+                    Vec::from_iter((0..50).flat_map(|n| RandomState::new().hash_one(n).to_le_bytes()));
+                burst.spawn(async move { node.user_event("noise", noise, false).await.unwrap() });
+            }
+            burst.join_all().await;
             a.send_event(&mut b, "fill").await;
         }
     })

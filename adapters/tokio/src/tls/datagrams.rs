@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::sync::{Mutex, mpsc};
+use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
@@ -21,8 +21,11 @@ use crate::runtime::Datagrams;
 
 /// Maximum number of outbound connections. The least recently used one is closed to make room.
 const LINKS_MAX: usize = 1024;
-/// Maximum number of datagrams queued for one peer. Further datagrams are dropped.
-const OUTBOX_MAX: usize = 64;
+/// Maximum bytes queued for one peer, as in a UDP socket's buffer. It holds the acks for as many queries as a node may have
+/// open. Further datagrams are dropped.
+const OUTBOX_BYTES_MAX: usize = 256 << 10;
+/// The memory that a queued datagram takes beside its payload.
+const FRAME_OVERHEAD: u32 = 64;
 /// Maximum number of datagrams queued for the node. When the queue is full, connections take turns.
 const INBOX_MAX: usize = 256;
 /// The sender closes a connection that is unused for this long. The receiver waits twice as long.
@@ -32,6 +35,9 @@ const RECONNECT_DELAY: Duration = Duration::from_millis(100);
 
 /// A source address and a payload.
 pub(super) type Datagram = (SocketAddr, Vec<u8>);
+
+/// An encoded datagram, and its share of the outbox.
+type Frame = (Vec<u8>, OwnedSemaphorePermit);
 
 /// Only the node's task uses this type, so its locks are never contended.
 pub(super) struct TlsDatagrams {
@@ -83,21 +89,27 @@ impl Datagrams for TlsDatagrams {
         let link = links.entry(to).or_insert_with(|| Link::open(self.endpoint.clone(), to));
         link.last_used = Instant::now();
         // Never return `WouldBlock`: the node would hold back its datagrams to all other peers too.
-        link.outbox.try_send([&length.to_be_bytes(), payload].concat()).map_err(io::Error::other)?;
+        let room = link
+            .room
+            .clone()
+            .try_acquire_many_owned(u32::from(length) + FRAME_OVERHEAD)
+            .map_err(io::Error::other)?;
+        link.outbox.send(([&length.to_be_bytes(), payload].concat(), room)).map_err(io::Error::other)?;
         Ok(payload.len())
     }
 }
 
 /// The outbound connection to one peer. After it ends, the next datagram opens a new one.
 struct Link {
-    outbox: mpsc::Sender<Vec<u8>>,
+    outbox: mpsc::UnboundedSender<Frame>,
+    room: Arc<Semaphore>,
     last_used: Instant,
     task: JoinHandle<()>,
 }
 
 impl Link {
     fn open(endpoint: Arc<Endpoint>, to: SocketAddr) -> Self {
-        let (outbox, mut frames) = mpsc::channel(OUTBOX_MAX);
+        let (outbox, mut frames) = mpsc::unbounded_channel();
         let task = tokio::spawn(async move {
             while let Err(error) = send(&endpoint, to, &mut frames).await {
                 (endpoint.on_error)(to, error);
@@ -109,7 +121,7 @@ impl Link {
                 }
             }
         });
-        Link { outbox, last_used: Instant::now(), task }
+        Link { outbox, room: Arc::new(Semaphore::new(OUTBOX_BYTES_MAX)), last_used: Instant::now(), task }
     }
 }
 
@@ -120,7 +132,11 @@ impl Drop for Link {
 }
 
 /// Connects, and sends frames until the connection is idle or closed.
-async fn send(endpoint: &Endpoint, to: SocketAddr, frames: &mut mpsc::Receiver<Vec<u8>>) -> io::Result<()> {
+async fn send(
+    endpoint: &Endpoint,
+    to: SocketAddr,
+    frames: &mut mpsc::UnboundedReceiver<Frame>,
+) -> io::Result<()> {
     let connection = handshake::connect(endpoint, to, Kind::Datagrams).await?;
     endpoint.credentials.while_trusted(peer_chain(&connection), send_on(endpoint, connection, frames)).await
 }
@@ -128,13 +144,13 @@ async fn send(endpoint: &Endpoint, to: SocketAddr, frames: &mut mpsc::Receiver<V
 async fn send_on(
     endpoint: &Endpoint,
     mut connection: Connection,
-    frames: &mut mpsc::Receiver<Vec<u8>>,
+    frames: &mut mpsc::UnboundedReceiver<Frame>,
 ) -> io::Result<()> {
     let (mut unacked, mut acks) = (0_usize, [0; 64]);
     let mut deadline = Instant::now() + IDLE_TIMEOUT;
     loop {
         tokio::select! {
-            Some(frame) = frames.recv() => {
+            Some((frame, _room)) = frames.recv() => {
                 if unacked == 0 {
                     deadline = Instant::now() + endpoint.timeout;
                 }
