@@ -8,6 +8,7 @@ use std::sync::Arc;
 use rustls::crypto::{CryptoProvider, ring};
 use tokio::io::{AsyncRead, AsyncWrite};
 
+#[cfg(feature = "clients")]
 pub(crate) use self::client::connect_with;
 pub use self::client::{Identity, Security, Trust, connect, connect_as};
 pub use self::files::{PemError, certificates, private_key};
