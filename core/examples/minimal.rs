@@ -15,7 +15,8 @@ pub(crate) fn run(addr: SocketAddr, addresses: Vec<String>) -> Result<(), Box<dy
     udp.set_read_timeout(Some(Duration::from_millis(10)))?; // polls instead of using `poll_timeout`
     tcp.set_nonblocking(true)?;
     let now = || Time::ZERO + start.elapsed();
-    let seed = [7; 32]; // in production, use the operating system's random number generator
+    let mut seed = [0; 32];
+    getrandom::fill(&mut seed)?; // encryption nonces come from the seed, so it must never repeat
     let mut node = Node::new(Config::lan(addr.to_string(), addr), seed, now())?;
     let command = Command::Join { addresses, replay: false };
     node.handle_input(now(), Input::Command { token: Token(0), command })?;
@@ -25,11 +26,14 @@ pub(crate) fn run(addr: SocketAddr, addresses: Vec<String>) -> Result<(), Box<dy
             match output {
                 Output::Datagram { to, payload } => _ = udp.send_to(&payload, to),
                 Output::Stream { id, action: StreamAction::Connect { to } } => {
-                    // The node times out a stream that fails to connect or to write.
-                    if let Ok(stream) = TcpStream::connect_timeout(&to, Duration::from_millis(200)) {
-                        streams.insert(id, stream);
-                        node.handle_input(now(), Input::Stream { id, event: StreamEvent::Connected })?;
-                    }
+                    let stream = TcpStream::connect_timeout(&to, Duration::from_millis(200));
+                    let event = match stream.as_ref().map_err(|error| error.kind()) {
+                        Ok(_) => StreamEvent::Connected,
+                        Err(ErrorKind::ConnectionRefused) => StreamEvent::Refused("connection refused"),
+                        Err(_) => StreamEvent::Failed("cannot connect"),
+                    };
+                    streams.extend(stream.map(|stream| (id, stream)));
+                    node.handle_input(now(), Input::Stream { id, event })?;
                 }
                 Output::Stream { id, action: StreamAction::Send(bytes) } => {
                     streams.get_mut(&id).map(|it| it.set_nonblocking(false).and(it.write_all(&bytes)));

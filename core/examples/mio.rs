@@ -1,13 +1,20 @@
 //! A whole member of a cluster on one thread with `mio`: `... --example mio -- NAME ADDRESS [JOIN...]`.
+//!
+//! With `DATA_DIR` set to a directory, it saves its state there, and rejoins its cluster after a restart.
 
 use std::collections::{HashMap, VecDeque};
+use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::net::ToSocketAddrs as _;
+use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use mio::net::{TcpListener, TcpStream, UdpSocket};
 use mio::{Events, Interest, Poll, Token as Key};
-use tidings_core::{Command, Config, Input, Node, Output, StreamAction, StreamEvent, StreamId, Time, Token};
+use tidings_core::serf::told::DeliveredEvents;
+use tidings_core::{
+    Command, Config, Input, Node, Output, Persist, Restored, StreamAction, StreamEvent, StreamId, Time, Token,
+};
 
 const UDP: Key = Key(0);
 const TCP: Key = Key(1);
@@ -22,6 +29,7 @@ pub(crate) struct Agent {
     links: HashMap<StreamId, Link>,
     accepted: u64,
     origin: Instant,
+    dir: Option<PathBuf>,
 }
 
 struct Link {
@@ -32,16 +40,27 @@ struct Link {
 }
 
 impl Agent {
-    pub(crate) fn new(mut config: Config, seed: [u8; 32]) -> Result<Self, Box<dyn std::error::Error>> {
+    pub(crate) fn new(mut config: Config, dir: Option<&Path>) -> Result<Self, Box<dyn std::error::Error>> {
         let poll = Poll::new()?;
         let mut tcp = TcpListener::bind(config.advertise)?;
         config.advertise = tcp.local_addr()?;
         let mut udp = UdpSocket::bind(config.advertise)?;
         poll.registry().register(&mut udp, UDP, Interest::READABLE)?;
         poll.registry().register(&mut tcp, TCP, Interest::READABLE)?;
-        let node = Node::new(config, seed, Time::ZERO)?;
+        let restored = dir.map(|dir| load(dir, &mut config)).transpose()?.unwrap_or_default();
+        config.registry.generation = std::time::UNIX_EPOCH.elapsed()?.as_millis().try_into()?;
+        let mut seed = [0; 32];
+        getrandom::fill(&mut seed)?; // encryption nonces come from the seed, so it must never repeat
+        let node = Node::restore(config, seed, Time::ZERO, &restored)?;
         let (told, links, origin) = (VecDeque::new(), HashMap::new(), Instant::now());
-        Ok(Agent { node, poll, told, udp, tcp, links, accepted: 0, origin })
+        let mut agent =
+            Agent { node, poll, told, udp, tcp, links, accepted: 0, origin, dir: dir.map(Into::into) };
+        let others = restored.alive.iter().filter(|(name, _)| *name != agent.node.config().name);
+        let addresses = Vec::from_iter(others.map(|(name, addr)| format!("{name}/{addr}")));
+        if !addresses.is_empty() {
+            agent.input(Input::Command { token: Token(0), command: Command::Rejoin { addresses } });
+        }
+        Ok(agent)
     }
 
     /// Waits for the next thing to happen, and deals with it.
@@ -96,9 +115,40 @@ impl Agent {
                     let result = found.map(Iterator::collect).map_err(|error| error.to_string());
                     self.input(Input::Resolved { id, result });
                 }
+                // Blocks the loop; use a thread if the disk is slow.
+                Output::Persist(write) => {
+                    let result = self.save(&write).map_err(|error| format!("cannot save: {error}"));
+                    match write {
+                        Persist::Events { id, .. }
+                        | Persist::Registry { id, .. }
+                        | Persist::Keyring { id, .. } => self.input(Input::Persisted { id, result }),
+                        _ => result.unwrap_or_else(|error| eprintln!("{error}")),
+                    }
+                }
                 other => self.told.push_back(other),
             }
         }
+    }
+
+    fn save(&self, write: &Persist) -> io::Result<()> {
+        let dir = self.dir.as_deref().ok_or_else(|| io::Error::other("there is no data directory"))?;
+        let (path, bytes, replace) = match write {
+            Persist::Append { lines, .. } | Persist::Events { lines, .. } => {
+                (dir.join("snapshot"), lines, false)
+            }
+            Persist::Replace { lines } => (dir.join("snapshot"), lines, true),
+            Persist::Registry { bytes, replace, .. } => (dir.join("registrations.log"), bytes, *replace),
+            _ => return Err(io::Error::other("this driver takes gossip keys only from its configuration")),
+        };
+        let target = if replace { path.with_extension("tmp") } else { path.clone() };
+        let mut file = File::options().create(true).write(true).truncate(replace).open(&target)?;
+        let end = io::Seek::seek(&mut file, io::SeekFrom::End(0))?;
+        // Nothing after a partial write could be read.
+        file.write_all(bytes).and_then(|()| file.sync_all()).inspect_err(|_| drop(file.set_len(end)))?;
+        if replace {
+            fs::rename(target, path)?;
+        }
+        if cfg!(unix) && end == 0 { File::open(dir)?.sync_all() } else { Ok(()) }
     }
 
     fn add(&mut self, id: StreamId, mut socket: TcpStream, connected: bool) -> io::Result<()> {
@@ -110,7 +160,10 @@ impl Agent {
 
     fn fail(&mut self, id: StreamId, error: &io::Error) {
         self.links.remove(&id);
-        self.input(Input::Stream { id, event: StreamEvent::Failed(&error.to_string()) });
+        // A closed port suggests a crash, which the cluster then detects sooner.
+        let is_refused = error.kind() == ErrorKind::ConnectionRefused;
+        let event = if is_refused { StreamEvent::Refused } else { StreamEvent::Failed };
+        self.input(Input::Stream { id, event: event(&error.to_string()) });
     }
 
     /// Moves all that can be moved: mio reports each change once.
@@ -152,14 +205,28 @@ impl Agent {
     }
 }
 
+fn load(dir: &Path, config: &mut Config) -> io::Result<Restored> {
+    fs::create_dir_all(dir)?;
+    let read = |name| match fs::read(dir.join(name)) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
+        result => result,
+    };
+    let (snapshot, rejoin) = (read("snapshot")?, config.rejoin_after_leave);
+    config.events.told = Some(DeliveredEvents::read(&snapshot, rejoin).into());
+    Ok(Restored {
+        registrations: read("registrations.log")?.into(),
+        ..Restored::read(&snapshot, rejoin, config.members.max)
+    })
+}
+
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let words: Vec<String> = std::env::args().skip(1).collect();
     let [name, addr, join @ ..] = words.as_slice() else {
         return Err("usage: NAME ADDRESS [JOIN...]".into());
     };
-    let mut seed = [0; 32]; // with encryption, take it from the system
-    seed[..16].copy_from_slice(&std::time::UNIX_EPOCH.elapsed()?.as_nanos().to_le_bytes());
-    let mut agent = Agent::new(Config::lan(name.as_str(), addr.parse()?), seed)?;
+    let (mut config, dir) = (Config::lan(name.as_str(), addr.parse()?), std::env::var_os("DATA_DIR"));
+    config.snapshot = dir.is_some();
+    let mut agent = Agent::new(config, dir.as_deref().map(Path::new))?;
     let command = Command::Join { addresses: join.to_vec(), replay: false };
     agent.input(Input::Command { token: Token(1), command });
     loop {

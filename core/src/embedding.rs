@@ -29,7 +29,9 @@
 /// - Keep streams ordered and reliable. Buffer any data that a socket does not accept immediately, and flush it before
 ///   you act on `Close`. The node limits the number and lifetime of streams, but your loop must disconnect a peer that
 ///   never reads the remaining data.
-/// - The example resolves hostnames on the loop's thread. If your DNS servers are slow, use a separate thread.
+/// - Report a closed port as [`Refused`](crate::StreamEvent::Refused), so that crashes are detected sooner.
+/// - Take a new seed from the operating system at every start, because encryption nonces are derived from it.
+/// - The example resolves hostnames and writes files on the loop's thread. If either is slow, use a separate thread.
 ///
 /// The conformance tests for drivers also run against this loop.
 ///

@@ -107,7 +107,7 @@ fn run(mut agent: example::Agent, requests: &Receiver<Request>, events: &Events)
 
 impl Peer for Threaded {
     fn start(config: Config, events_max: usize) -> Self {
-        let agent = example::Agent::new(config, [7; 32]).unwrap();
+        let agent = example::Agent::new(config, None).unwrap();
         let waker = Arc::new(mio::Waker::new(agent.poll.registry(), mio::Token(usize::MAX)).unwrap());
         let addr = agent.node.config().advertise;
         let events = Arc::new(Events { waiting: Mutex::default(), max: events_max, more: Condvar::new() });

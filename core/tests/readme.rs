@@ -29,13 +29,13 @@ fn run_until_alive(agent: &mut Agent, name: &str) {
 #[test]
 fn the_driver_joins_a_member_and_introduces_it_to_another() {
     let [first, sample, last] = [(); 3].map(|()| own_addr());
-    let mut agent = Agent::new(Config::lan("first", first), [1; 32]).unwrap();
+    let mut agent = Agent::new(Config::lan("first", first), None).unwrap();
     // The sample has no way to stop, so its thread ends with the process.
     std::thread::spawn(move || minimal::run(sample, vec![first.to_string()]).unwrap());
     run_until_alive(&mut agent, &sample.to_string());
 
     // The first member is no longer polled, so only the sample can tell the last one about it.
-    let mut agent = Agent::new(Config::lan("last", last), [2; 32]).unwrap();
+    let mut agent = Agent::new(Config::lan("last", last), None).unwrap();
     let command = Command::Join { addresses: vec![sample.to_string()], replay: false };
     agent.input(Input::Command { token: Token(1), command });
     run_until_alive(&mut agent, "first");

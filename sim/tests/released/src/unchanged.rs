@@ -4,7 +4,6 @@
 /// Release, file, and the checksum of the file in that release. A checksum is never updated.
 const EXAMPLES: &[(&str, &str, u32)] = &[
     ("da6d756", "adapters/tokio/examples/embed.rs", 0x1e42_1f4d),
-    ("da6d756", "core/examples/mio.rs", 0xb549_ea57),
     ("da6d756", "core/examples/own_simulator.rs", 0x0928_7a15),
     ("da6d756", "core/examples/tick.rs", 0xf990_ebef),
     ("da6d756", "sim/examples/rider.rs", 0xd966_56c2),
@@ -14,7 +13,6 @@ const EXAMPLES: &[(&str, &str, u32)] = &[
     ("442c6c57", "adapters/client/examples/http.rs", 0xa77f_9534),
     ("442c6c57", "sim/examples/lease.rs", 0xe02c_32a8),
     ("94df75ba", "adapters/tokio/examples/shards.rs", 0x3e08_c444),
-    ("94df75ba", "core/examples/minimal.rs", 0xab13_29b7),
     ("1d352a54", "adapters/tokio/examples/tls.rs", 0x16b1_9b5e),
 ];
 

@@ -4,7 +4,6 @@
 #[path = "../../../../../adapters/tokio/examples/embed.rs"]
 mod embed;
 #[expect(dead_code, reason = "it runs until Ctrl-C")]
-#[path = "../../../../../core/examples/mio.rs"]
 mod mio;
 #[path = "../../../../../core/examples/own_simulator.rs"]
 mod own_simulator;

@@ -3,7 +3,6 @@
 mod additions;
 mod docs;
 mod hits;
-#[path = "../../../../../core/examples/minimal.rs"]
 mod minimal;
 #[path = "../../../../../adapters/tokio/examples/shards.rs"]
 mod shards;
