@@ -33,7 +33,8 @@
 /// - Take a new seed from the operating system at every start, because encryption nonces are derived from it.
 /// - The example resolves hostnames and writes files on the loop's thread. If either is slow, use a separate thread.
 ///
-/// The conformance tests for drivers also run against this loop.
+/// Test your loop with the `tidings-conformance` crate, which names the mistakes that it finds. This example passes all of
+/// its checks.
 ///
 /// ```ignore
 #[doc = include_str!("../examples/mio.rs")]

@@ -1,5 +1,6 @@
 //! The core's integration tests, except for those that count allocations and so need their own allocator.
 
+mod conformance;
 mod fuzz;
 mod law;
 mod layers;

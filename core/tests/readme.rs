@@ -16,6 +16,11 @@ use crate::own_loop::example::Agent;
 fn the_readme_shows_the_driver_that_is_tested() {
     let (_, code) = include_str!("../examples/minimal.rs").split_once("\n\n").unwrap();
     assert!(include_str!("../README.md").contains(code), "copy minimal.rs to the README");
+    let (_, test) = include_str!("conformance.rs").split_once("#[test]").unwrap();
+    assert!(
+        include_str!("../../adapters/conformance/README.md").contains(test),
+        "copy conformance.rs to its README"
+    );
 }
 
 fn run_until_alive(agent: &mut Agent, name: &str) {

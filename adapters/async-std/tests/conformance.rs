@@ -3,7 +3,7 @@
 use tidings_async_std::{ActorHandle, Events, Handle, Options, SpawnError, spawn_actor, spawn_with_events};
 use tidings_core::{Actor, Config};
 use tidings_test_support::driver::actors::ActorHost;
-use tidings_test_support::driver::{Host, Hosted};
+use tidings_test_support::driver::{Host, Hosted, published_checks};
 use tidings_test_support::wait::TIMEOUT;
 use tidings_test_support::{actor_conformance, conformance, data_dir_tests, promises};
 
@@ -28,6 +28,11 @@ impl ActorHost for Tested {
     ) -> Result<ActorHandle<A>, SpawnError> {
         spawn_actor(config, options, actor)
     }
+}
+
+#[test]
+fn the_published_checks_pass() {
+    published_checks::<Tested>().unwrap();
 }
 
 conformance!(Hosted<Tested>);

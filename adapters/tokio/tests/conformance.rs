@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use tidings_core::{Actor, Config};
 use tidings_test_support::driver::actors::ActorHost;
-use tidings_test_support::driver::{Host, Hosted};
+use tidings_test_support::driver::{Host, Hosted, published_checks};
 use tidings_test_support::wait::TIMEOUT;
 use tidings_test_support::{actor_conformance, conformance, data_dir_tests, promises};
 use tidings_tokio::{ActorHandle, Events, Handle, Options, SpawnError, spawn_with_events};
@@ -34,6 +34,11 @@ impl ActorHost for Tested {
         let _inside = TOKIO.enter();
         tidings_tokio::spawn_actor(config, options, actor)
     }
+}
+
+#[test]
+fn the_published_checks_pass() {
+    published_checks::<Tested>().unwrap();
 }
 
 conformance!(Hosted<Tested>);

@@ -11,8 +11,9 @@ use std::future::Future;
 use std::net::SocketAddr;
 
 use crate::conformance::{Delivery, Peer};
+use tidings_conformance::{Check, Failure};
 use tidings_core::registry::RegistryView;
-use tidings_core::{Command, CommandError, Config, Reply, View};
+use tidings_core::{Command, CommandError, Config, Output, Reply, View};
 use tidings_tokio::{Error, Events, Handle, Notice, Options, SpawnError};
 
 /// A runtime to test on.
@@ -71,4 +72,25 @@ impl<H: Host> Peer for Hosted<H> {
     fn stop(self) {
         H::wait(self.handle.shutdown()).unwrap();
     }
+}
+
+/// Runs the checks of `tidings-conformance`.
+pub fn published_checks<H: Host>() -> Result<(), Failure> {
+    tidings_conformance::run(Check::all(), |app| {
+        let mut options = Options::default();
+        options.data_dir = Some(app.data_dir().into());
+        let (handle, events) = H::try_start(app.config(), options)?;
+        let mut node = Hosted::<H> { handle, events, host: std::marker::PhantomData };
+        while app.is_running() {
+            while let Some((token, command)) = app.poll_command() {
+                app.handle_output(Output::Reply { token, result: node.command(command) });
+            }
+            match H::wait(futures_lite::future::poll_once(node.events.next())) {
+                Some(Some(Notice::Event(event))) => app.handle_output(Output::Event((*event).clone())),
+                _ => std::thread::sleep(std::time::Duration::from_millis(5)),
+            }
+        }
+        node.stop();
+        Ok(())
+    })
 }
