@@ -148,22 +148,33 @@ pub fn encode(input: &[u8], out: &mut impl BufMut) {
     // An input defines no more codes than it has bytes, so a small one needs no large table, and
     // clearing a large one would cost more than compressing it.
     if input.len() <= SMALL {
-        Encoder { out, bits: 0, count: 0, table: &mut [0; 2 * SMALL] }.run(input);
+        Encoder { out, bits: 0, count: 0, first: &mut [], table: &mut [0; 2 * SMALL] }.run(input);
+    } else if input.len() <= CODES {
+        Encoder { out, bits: 0, count: 0, first: &mut [], table: &mut [0; 2 * CODES] }.run(input);
     } else {
-        Encoder { out, bits: 0, count: 0, table: &mut [0; 2 * CODES] }.run(input);
+        encode_large(input, out);
     }
 }
 
-struct Encoder<'a, B: BufMut> {
+/// Not inlined, so that a packet does not need the stack for both tables.
+#[inline(never)]
+fn encode_large(input: &[u8], out: &mut impl BufMut) {
+    Encoder { out, bits: 0, count: 0, first: &mut [0; CODES], table: &mut [0; 2 * CODES] }.run(input);
+}
+
+struct Encoder<'a, B: BufMut, const N: usize> {
     out: &'a mut B,
     bits: u64,
     count: u32,
-    /// Open addressing: the code of a known string and the byte behind it (20 bits) lead to the
+    /// For each code, the first longer string that was defined: its last byte plus one, and its code in the low 16 bits. Most
+    /// strings have no other, and this lookup is much faster than hashing. Empty for packets, which are too short to gain.
+    first: &'a mut [u32; N],
+    /// The other strings, with open addressing: the code of a known string and the byte behind it (20 bits) lead to the
     /// code of both together (12 bits, never 0). The length is a power of two.
     table: &'a mut [u32],
 }
 
-impl<B: BufMut> Encoder<'_, B> {
+impl<B: BufMut, const N: usize> Encoder<'_, B, N> {
     fn run(mut self, input: &[u8]) {
         self.put(CLEAR, WIDTH_MIN);
         let mut width = WIDTH_MIN;
@@ -172,20 +183,28 @@ impl<B: BufMut> Encoder<'_, B> {
             let mut last = END;
             let mut code = u32::from(first);
             for &byte in rest {
+                let (first, tag) = (self.first.get(code as usize).copied(), u32::from(byte) + 1);
+                if let Some(first) = first.filter(|it| it >> 16 == tag) {
+                    code = first & 0xffff;
+                    continue;
+                }
                 let key = code << 8 | u32::from(byte);
-                let slot = match self.find(key) {
-                    Ok(longer) => {
+                let slot = match (first != Some(0)).then(|| self.find(key)) {
+                    Some(Ok(longer)) => {
                         code = longer;
                         continue;
                     }
-                    Err(slot) => slot,
+                    Some(Err(slot)) => Some(slot),
+                    None => None,
                 };
                 self.put(code, width);
-                code = u32::from(byte);
                 last = self.define(last, &mut width);
-                if last != END {
-                    self.table[slot] = key << 12 | last;
+                match (last, slot) {
+                    (END, _) => {}
+                    (_, None) => self.first[code as usize] = tag << 16 | last,
+                    (_, Some(slot)) => self.table[slot] = key << 12 | last,
                 }
+                code = u32::from(byte);
             }
             self.put(code, width);
             self.define(last, &mut width);
@@ -209,6 +228,7 @@ impl<B: BufMut> Encoder<'_, B> {
         }
         self.put(CLEAR, *width);
         *width = WIDTH_MIN;
+        self.first.fill(0);
         self.table.fill(0);
         END
     }
