@@ -74,7 +74,9 @@ impl Serf {
         let statuses = || state.status_ltimes.clone().take(members_max);
         // A member that left is taken to have left just after its status time.
         let left: BTreeSet<&str> = state.left_members.clone().take(members_max).collect();
-        for (node, mut ltime) in statuses().filter(|(node, _)| left.contains(node)) {
+        for (node, mut ltime) in
+            statuses().take_while(|_| !left.is_empty()).filter(|(node, _)| left.contains(node))
+        {
             // Unless it is left here too: two members that agree would raise the time and their clocks with each
             // push/pull, as Serf's do.
             if cluster.members.get(node).is_none_or(|member| member.status != Status::Left) {

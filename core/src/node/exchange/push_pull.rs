@@ -25,6 +25,9 @@ use crate::wire::serf_message::{self, Departures, Digests, SerfType};
 const ADDRESS_REUSED: Refusal =
     Refusal::Other("the address of a former member now belongs to a node that is not in the same cluster");
 
+/// The size of a member's record with a few tags.
+const RECORD_BYTES: usize = 128;
+
 impl Node {
     /// Sends this node's full state as a push/pull. `theirs` comes from the push/pull that this one replies to.
     pub(super) fn send_state(&mut self, id: StreamId, join: bool, side: Side, theirs: Option<Digests>) {
@@ -58,7 +61,8 @@ impl Node {
         let mut user_state = Vec::new();
         self.serf.encode_state(self.cluster.members.trie().iter(), &self.registry_digest(), &mut user_state);
         user_state.extend_from_slice(extension);
-        let mut message = Vec::new();
+        let mut message =
+            Vec::with_capacity(user_state.len() + self.cluster.members.known_len() * RECORD_BYTES);
         let nodes = first.and_then(PushNode::of).into_iter().chain(state_nodes(&self.cluster.members));
         frame::encode_push_pull(join, nodes, &user_state, &mut message);
         message

@@ -165,7 +165,7 @@ impl Serf {
         if !cx.witness(&mut self.clocks.member, join.ltime) {
             return false;
         }
-        let Some(member) = known(members, join.node) else {
+        let Some(member) = members.get(join.node).filter(|it| it.status != Status::None) else {
             if self.pruned(join.node).is_some_and(|pruned| join.ltime <= pruned) {
                 return false;
             }
@@ -179,6 +179,7 @@ impl Serf {
         self.forget_prune(join.node, join.ltime);
         self.on_objection(cx, join.node);
         let status = if member.status == Status::Leaving { Status::Alive } else { member.status };
+        let member = member.clone();
         self.set_status(cx, members, &member, status, join.ltime);
         true
     }

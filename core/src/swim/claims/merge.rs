@@ -57,7 +57,14 @@ impl Swim {
             return;
         };
         let claim = &AliveClaim { incarnation, ..*claim };
-        let known = cluster.members.known(claim.name).cloned();
+        let known = cluster.members.known(claim.name);
+        // Most claims say nothing new.
+        if let Some(member) = known.filter(|it| !about_us && it.identity.addr == claim.addr)
+            && !overrides_held(cx, State::Alive, claim.incarnation, member)
+        {
+            return request_refutation(cx, &mut cluster.transport, member, claim);
+        }
+        let known = known.cloned();
         let mut moved = false;
         if let Some(member) = &known {
             if member.identity.addr != claim.addr {
@@ -84,9 +91,6 @@ impl Swim {
                     self.on_listed_by_peer(cx, &mut cluster.members, &mut cluster.transport, member);
                 }
                 return;
-            }
-            if !moved && !overrides_held(cx, State::Alive, claim.incarnation, member) {
-                return request_refutation(cx, &mut cluster.transport, member, claim);
             }
             if moved && (claim.incarnation <= held || matches!(member.state, State::Alive | State::Suspect)) {
                 forbid_repeat(cx, member);

@@ -216,8 +216,10 @@ pub(crate) fn verify_versions<'a>(
     members: &Members,
     remote: impl Iterator<Item = PushNode<'a>> + Clone,
 ) -> Result<(), Refusal> {
-    let mut common = Common::default();
+    let (mut common, mut last, mut is_uniform) = (Common::default(), None, true);
     for node in remote.clone() {
+        let used = node.versions.unwrap_or_default();
+        is_uniform &= last.replace(used).is_none_or(|last| last == used);
         if node.state == State::Alive
             && let Some(versions) = node.versions
         {
@@ -228,7 +230,9 @@ pub(crate) fn verify_versions<'a>(
     for (versions, _) in counts.kinds().filter(|(_, alive)| *alive) {
         common.narrow(versions);
     }
+    // Usually, the first member stands for all of them.
     let misfit = remote
+        .take(if is_uniform { 1 } else { usize::MAX })
         .map(|node| (node.name, node.versions.unwrap_or_default()))
         .find(|(_, versions)| !common.admits(*versions));
     if let Some((node, _)) = misfit {
