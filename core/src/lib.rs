@@ -20,80 +20,140 @@
 //! to pass [`Input::Timeout`] more often than required. Given the same configuration, random seed and inputs, a node
 //! produces the same outputs, byte for byte.
 //!
-//! # Example: two nodes in memory
+//! To make a node do something, pass a [`Command`] in [`Input::Command`]. Its result comes back as an [`Output::Reply`] with the
+//! same [`Token`]. Take the node's seed from the operating system at every start, because encryption nonces are derived from it.
+//! Test your driver with the `tidings-conformance` crate.
 //!
-//! This example needs no runtime or sockets, because its loop acts as the network. One node joins the other, after
-//! which both nodes list two members.
+//! The examples below run two nodes, `A` ("a") and `B` ("b"), on a small in-memory driver called `net`. Its `command` method
+//! passes a command to one node and lets half a second go by. It collects the outputs that are meant for the application.
+//!
+//! # Join a cluster and list its members
+//!
+//! [`Command::Seek`] keeps trying its seed addresses, so members can start in any order. Each change arrives as an
+//! [`Event::Members`], and [`Node::view`] returns the current list as an immutable [`View`], in O(1) time.
 //!
 //! ```
-//! use core::net::SocketAddr;
-//! use core::time::Duration;
-//! use std::collections::VecDeque;
+#![doc = include_str!("../docs/pair.doctest")]
+//! # let mut net = Pair::new();
+//! use tidings_core::{Seeds, Status};
 //!
-//! use tidings_core::{
-//!     Command, Config, Input, Node, Output, Reply, StreamAction, StreamEvent, StreamId, Time, Token,
+//! net.command(B, Command::Seek(Seeds::new(["10.0.0.1:7946"], Duration::from_secs(30))));
+//! assert_eq!(net.nodes[A].view().get("b").unwrap().status(), Status::Alive);
+//!
+//! // Leave before you exit, and wait for the reply. Otherwise, the others consider this member failed.
+//! net.command(B, Command::Leave);
+//! net.run(Duration::from_secs(5));
+//! assert_eq!(net.nodes[A].view().get("b").unwrap().status(), Status::Left);
+//! ```
+//!
+//! # Broadcast an event
+//!
+//! A user event is gossiped to every member, including its sender. Use it for announcements. For state that a new member must
+//! learn too, use a property.
+//!
+//! ```
+#![doc = include_str!("../docs/pair.doctest")]
+//! # let mut net = Pair::joined();
+//! net.command(A, Command::UserEvent { name: "deploy".into(), payload: "v2".into(), coalesce: false });
+//! assert!(net.events(B).any(|event| matches!(event, Event::User(it) if it.payload == "v2")));
+//! ```
+//!
+//! # Query all members
+//!
+//! Each member may respond to a query once, before its deadline. The sender gets an [`Event::Answer`] for each response, and
+//! finally [`AnswerKind::Done`]. [`QueryParams`] can select members by name or tag.
+//!
+//! ```
+#![doc = include_str!("../docs/pair.doctest")]
+//! # let mut net = Pair::joined();
+//! use tidings_core::{AnswerKind, QueryParams};
+//!
+//! net.command(A, Command::Query(QueryParams { name: "load".into(), ..QueryParams::default() }.into()));
+//! let id = net.events(B).find_map(|event| match event {
+//!     Event::Query(query) => Some(query.id),
+//!     _ => None,
+//! });
+//! net.command(B, Command::Respond { id: id.unwrap(), payload: "0.7".into() });
+//!
+//! let response = AnswerKind::Response { from: "b".into(), payload: "0.7".into() };
+//! assert!(net.events(A).any(|event| matches!(event, Event::Answer(it) if it.kind == response)));
+//! ```
+//!
+//! # Publish a property
+//!
+//! A property is a key and value that one member writes, and that all members read from their own memory. Each change arrives
+//! as an [`Event::Property`]. Properties and services require [`registry.enabled`](config::Registry::enabled). After a start,
+//! wait for [`Event::Synced`] before you rely on either.
+//!
+//! ```
+#![doc = include_str!("../docs/pair.doctest")]
+//! # let mut net = Pair::joined();
+//! net.command(A, Command::SetProperty { key: "shard".into(), value: Some("7".into()) });
+//! assert_eq!(net.nodes[B].property("a", "shard"), Some("7"));
+//! ```
+//!
+//! # Register a service with a TTL, and watch the catalog
+//!
+//! A TTL check turns critical unless your program reports its status in time. To look up services, keep a
+//! [`Catalog`](registry::catalog::Catalog), which indexes the node's records.
+//!
+//! **No event announces a change in the catalog.** Instead, call [`Catalog::update`](registry::catalog::Catalog::update) each
+//! time you have drained the node's outputs, even if there were none. It returns what has changed, and its cost depends only
+//! on those changes. It also takes the member list, because the instances of a failed member are critical.
+//!
+//! ```
+#![doc = include_str!("../docs/pair.doctest")]
+//! # let mut net = Pair::joined();
+//! use tidings_core::registry::check::{CheckSpec, Health, Probe};
+//! use tidings_core::registry::{catalog::Catalog, command::RegistryCommand, service::Service};
+//!
+//! let probe = Probe::Ttl(Duration::from_secs(10));
+//! let checks = vec![CheckSpec { id: "alive".into(), name: "alive".into(), probe, ..CheckSpec::default() }];
+//! let service = Service { name: "web".into(), port: 8080, ..Service::default() };
+//! let register = RegistryCommand::Register { id: "web-1".into(), service, checks, replace_checks: false };
+//! net.command(A, Command::Registry(register.into()));
+//!
+//! // Repeat this every few seconds.
+//! let report = RegistryCommand::Report { check: "alive".into(), status: Health::Passing, output: String::new() };
+//! net.command(A, Command::Registry(report.into()));
+//!
+//! let mut catalog = Catalog::new(1);
+//! let mut changed_health = |node: &Node| {
+//!     let changes = catalog.update(node.members(), node.registry().records());
+//!     changes.services.contains("web").then(|| Vec::from_iter(catalog.service("web").map(|it| it.health())))
 //! };
+//! assert_eq!(changed_health(&net.nodes[B]), Some(vec![Health::Passing]));
+//! assert_eq!(changed_health(&net.nodes[B]), None);
+//! net.run(Duration::from_secs(11));
+//! assert_eq!(changed_health(&net.nodes[B]), Some(vec![Health::Critical]));
+//! ```
 //!
-//! let addrs: [SocketAddr; 2] = ["10.0.0.1:7946".parse()?, "10.0.0.2:7946".parse()?];
-//! let mut now = Time::ZERO;
-//! let mut nodes = [
-//!     Node::new(Config::lan("a", addrs[0]), [1; 32], now)?,
-//!     Node::new(Config::lan("b", addrs[1]), [2; 32], now)?,
-//! ];
+//! # Send a request to one member
 //!
-//! // "b" joins through "a". The reply to this command will carry the same token.
-//! let command = Command::Join { addresses: vec!["10.0.0.1".into()], replay: false };
-//! nodes[1].handle_input(now, Input::Command { token: Token(7), command })?;
+//! A request goes over TCP, and requires [`requests.enabled`](config::Requests::enabled) on both members. Its response arrives
+//! in parts. Confirm each part with [`RequestCommand::Read`], until you get [`RequestEvent::Answered`] or
+//! [`RequestEvent::Failed`].
 //!
-//! // Each stream has two ends, stored as (node, stream ID): the connecting end and the accepting end.
-//! let mut streams: Vec<[(usize, StreamId); 2]> = Vec::new();
-//! let mut joined = None;
-//! while now < Time::ZERO + Duration::from_secs(5) {
-//!     // Drain each node's outputs, and deliver them to the other node immediately.
-//!     for me in 0..2 {
-//!         while let Some(output) = nodes[me].poll_output() {
-//!             match output {
-//!                 Output::Datagram { to, payload } => {
-//!                     if let Some(peer) = addrs.iter().position(|addr| *addr == to) {
-//!                         nodes[peer].handle_input(now, Input::Datagram { from: addrs[me], payload: &payload })?;
-//!                     }
-//!                 }
-//!                 Output::Stream { id, action: StreamAction::Connect { to } } => {
-//!                     let peer = addrs.iter().position(|addr| *addr == to).expect("a known address");
-//!                     let accepted = StreamId::accepted(streams.len() as u64);
-//!                     streams.push([(me, id), (peer, accepted)]);
-//!                     let event = StreamEvent::Accepted { from: addrs[me] };
-//!                     nodes[peer].handle_input(now, Input::Stream { id: accepted, event })?;
-//!                     nodes[me].handle_input(now, Input::Stream { id, event: StreamEvent::Connected })?;
-//!                 }
-//!                 Output::Stream { id, action } => {
-//!                     let pair = streams.iter().find(|pair| pair.contains(&(me, id))).expect("a known stream");
-//!                     let (peer, id) = if pair[0] == (me, id) { pair[1] } else { pair[0] };
-//!                     let event = match &action {
-//!                         StreamAction::Send(bytes) => StreamEvent::Data(bytes),
-//!                         _ => StreamEvent::Closed,
-//!                     };
-//!                     nodes[peer].handle_input(now, Input::Stream { id, event })?;
-//!                 }
-//!                 Output::Reply { token: Token(7), result } => joined = Some(result?),
-//!                 _ => {} // an application would handle events here
-//!             }
-//!         }
-//!     }
-//!     // Advance the time to the earliest deadline of either node.
-//!     now = nodes.iter().filter_map(Node::poll_timeout).min().expect("a node always has a deadline");
-//!     for node in &mut nodes {
-//!         node.handle_input(now, Input::Timeout)?;
+//! ```
+#![doc = include_str!("../docs/pair.doctest")]
+//! # let mut net = Pair::joined();
+//! use tidings_core::{RequestCommand, RequestEvent};
+//!
+//! let timeout = Duration::from_secs(5);
+//! net.command(A, Command::Request(RequestCommand::Send { member: "b".into(), body: "hello".into(), timeout }));
+//! for output in std::mem::take(&mut net.outputs[B]) {
+//!     if let Output::Request { id, news: RequestEvent::Asked { body, .. } } = output {
+//!         net.command(B, Command::Request(RequestCommand::Answer { id, body: body.to_ascii_uppercase().into() }));
 //!     }
 //! }
-//!
-//! assert_eq!(joined, Some(Reply::Joined { contacted: 1, failures: vec![] }));
-//! for node in &nodes {
-//!     let view = node.view();
-//!     assert_eq!(view.len(), 2);
-//!     assert!(view.get("a").is_some() && view.get("b").is_some());
+//! let mut response = Vec::new();
+//! for output in std::mem::take(&mut net.outputs[A]) {
+//!     if let Output::Request { id, news: RequestEvent::Part(part) } = output {
+//!         response.extend(part);
+//!         net.command(A, Command::Request(RequestCommand::Read(id)));
+//!     }
 //! }
-//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! assert_eq!(response, b"HELLO");
 //! ```
 //!
 //! # A service on every member
@@ -109,56 +169,6 @@
 #![doc = include_str!("../examples/actors/hits.rs")]
 //! # fn main() {}
 //! ```
-//!
-//! # Layers and data flow
-//!
-//! ```text
-//!  scripts, programs          your program            your tests
-//!       | RPC, HTTP, DNS           |                       |
-//!  +----v------------+             |                  +----v---------------+
-//!  | agent           |             |                  | sim                |
-//!  | files, handlers |             |                  | virtual time and   |
-//!  | checks, disk    |             |                  | network, faults    |
-//!  +----+------------+             |                  +----+---------------+
-//!       | commands, events         |                       |
-//!  +----v--------------------------v---------------+       |
-//!  | adapters: tokio, async-std, or your own loop  |       |
-//!  | sockets, one timer, the task that owns a node |       |
-//!  +----+-------------------------------^----------+       |
-//!       | Input: datagram, stream,      | Output: datagram, | Input and
-//!       | command, timeout, ...         | stream, event ... | Output
-//!  +----v-------------------------------+------------------v----+
-//!  |  Node: one output queue, one deadline, one RNG             |
-//!  |  +------------------------------------------------------+  |
-//!  |  |  registry  service catalog, checks, replication      |  |
-//!  |  +------------------------------------------------------+  |
-//!  |  |  serf      intents, events, queries, tags, snapshots |  |
-//!  |  +------------------------------------------------------+  |
-//!  |  |  swim      probing, suspicion, gossip, push/pull     |  |
-//!  |  +------------------------------------------------------+  |
-//!  |  |  wire      messages, packets, streams, encryption    |  |
-//!  |  +------------------------------------------------------+  |
-//!  |    view: the members, a persistent trie, O(1) to copy      |
-//!  +------------------------------------------------------------+
-//! ```
-//!
-//! An incoming datagram moves up through the layers, starting in `datagram.rs`:
-//!
-//! 1. `wire` decrypts and decodes the datagram. Invalid datagrams are rejected and counted.
-//! 2. `swim` merges updates about members.
-//! 3. `serf` drops duplicates of user events, queries and *intents* (announcements that a member is joining or
-//!    leaving).
-//! 4. `registry` merges service catalog records.
-//!
-//! Whatever the layers do in response ends up in the node's output queue. Updates for other members first wait in
-//! `swim` until an outgoing packet has room for them. Notifications for the application are output as [`Event`]s.
-//!
-//! Each layer imports only from the layers below it. The test in `core/tests/layers.rs` enforces this rule. The
-//! interface types ([`Command`], [`Input`], [`Output`], [`Event`], [`Trace`], [`Config`] and [`View`]) may import data
-//! types such as [`Member`] from any layer, but must not import a layer's logic.
-//!
-//! Applications read the member list through a [`View`], an immutable snapshot that is cloned in O(1) time. Nodes in
-//! the same process can share identical views to save memory; see [`Node::handle_input_with`].
 //!
 //! # Resource limits
 //!
