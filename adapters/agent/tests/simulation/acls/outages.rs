@@ -6,6 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use tidings_agent_access::sha256;
+use tidings_sim::{Purpose, SeededRng, each_seed_parallel};
 
 use super::{A, B, HOST, REPLICAS, ROOT, Token, assert_error, cluster, replicated_cluster};
 use crate::harness::{World, millis, secs};
@@ -255,4 +256,41 @@ fn a_reload_warns_of_an_agent_token_that_does_not_work() {
         assert!(reload_with(&mut world, &unused).contains(&format!("The {name} token cannot be checked")));
         assert_eq!(reload_with(&mut world, &valid), "");
     }
+}
+
+/// The store's random runs seldom restart a client while no replica can correct its saved tokens.
+#[test]
+fn revocations_survive_a_power_loss_without_servers() {
+    each_seed_parallel(0..3, |seed| {
+        let (mut world, mut rng) = (replicated_cluster(json!({})), SeededRng::of(seed, Purpose::Script, 0));
+        let (mut valid, mut revoked) = (Vec::new(), Vec::new());
+        for _ in 0..3 {
+            valid.extend([(); 4].map(|()| world.management_token()));
+            for (host, token) in valid.iter().flat_map(|it| [(A, it), (B, it)]) {
+                assert_eq!(world.lookup_status(host, &token.secret), 200);
+            }
+            world.run(secs(2));
+            for _ in 0..=rng.index(3) {
+                let token = valid.swap_remove(rng.index(valid.len()));
+                world.delete_acl(&token.path);
+                world.eventually("both clients reject the token", |world| {
+                    [A, B].iter().all(|host| world.lookup_status(*host, &token.secret) == 403)
+                });
+                revoked.push(token);
+                // A write takes up to 4 ms, and may have to wait for another one.
+                world.run(rng.between(millis(10), millis(500)));
+            }
+            world.all().into_iter().for_each(|host| world.crash(host));
+            [A, B].into_iter().for_each(|host| world.come_back(host));
+            world.run(secs(10));
+            for host in [A, B] {
+                for token in &revoked {
+                    assert_ne!(world.lookup_status(host, &token.secret), 200, "a revoked token works again");
+                }
+                valid.iter().for_each(|it| assert_eq!(world.lookup_status(host, &it.secret), 200));
+            }
+            world.start_all();
+            world.run(secs(20));
+        }
+    });
 }
