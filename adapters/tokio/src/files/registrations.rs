@@ -93,10 +93,18 @@ impl RegistrationLog {
     /// # Errors
     /// An I/O error. The log is unchanged.
     pub(super) fn replace(&mut self, bytes: &[u8]) -> Result<(), String> {
-        self.disk.replace(&self.path, bytes).map_err(|error| error.to_string())?;
+        self.try_replace(bytes).map_err(|error| error.to_string()).inspect_err(|error| {
+            if self.file.is_none() {
+                self.fault = Some(error.clone());
+            }
+        })
+    }
+
+    fn try_replace(&mut self, bytes: &[u8]) -> Result<(), FileError> {
+        self.disk.replace(&self.path, bytes)?;
         // The open file is now unlinked: writes to it would be lost.
         self.file = None;
-        self.file = Some(AppendFile::open(self.disk, &self.path).map_err(|error| error.to_string())?);
+        self.file = Some(AppendFile::open(self.disk, &self.path)?);
         self.fault = None;
         Ok(())
     }
@@ -138,6 +146,16 @@ mod tests {
         let (bytes, warning) = log_in(dir.path()).load().unwrap();
         assert_eq!(bytes, [empty_log(), entry(b"a")].concat());
         assert!(warning.unwrap().contains("incomplete last write"));
+    }
+
+    #[test]
+    fn an_append_says_why_the_log_could_not_be_created() {
+        let dir = tempfile::tempdir().unwrap();
+        let full = Disk { before_write: |_, _| Err(io::ErrorKind::StorageFull.into()) };
+        let mut log = RegistrationLog { disk: full, ..log_in(dir.path()) };
+        for result in [log.replace(&empty_log()), log.append(&entry(b"a"))] {
+            assert!(result.unwrap_err().ends_with("registrations.log: no storage space"));
+        }
     }
 
     #[test]
