@@ -57,12 +57,7 @@ impl DataDir {
         let (lock, disk, mut warnings) = (lock(dir)?, Disk::REAL, Vec::new());
         let keyring = KeyringFile { disk, path: dir.join("keyring.log"), encode: encode_keys };
         if let Some(saved) = read_keys(&keyring.path)? {
-            if !config.security.keys.iter().all(|key| saved.contains(key)) {
-                warnings.push(format!(
-                    "Ignoring a configured gossip key that is not in {}. Update the configuration, or delete that file",
-                    keyring.path.display()
-                ));
-            }
+            warnings.extend(key_warning(&config.security.keys, &saved, &keyring.path));
             config.security.keys = saved;
         }
         let (snapshot, restored) =
@@ -84,8 +79,13 @@ impl DataDir {
         Ok(DataDir { writer, requests, warnings, _lock: lock, _unlocked: unlocked })
     }
 
-    /// Writes until the node has stopped and its last request is done.
-    pub(crate) async fn run(mut self, runtime: impl Runtime, node: mpsc::UnboundedSender<Completion>) {
+    /// Writes until the node has stopped and its last request is done. `failed` gets the reason if that write failed.
+    pub(crate) async fn run(
+        mut self,
+        runtime: impl Runtime,
+        node: mpsc::UnboundedSender<Completion>,
+        failed: oneshot::Sender<String>,
+    ) {
         let warn = move |text| drop(node.send(Completion::DataDirWarning(text)));
         self.warnings.drain(..).for_each(&warn);
         let mut alarm = runtime.alarm();
@@ -94,7 +94,7 @@ impl DataDir {
             alarm.set(runtime.now() + Writer::RECHECK);
             tokio::select! {
                 biased;
-                count = self.requests.recv_many(&mut batch, Writer::BATCH_MAX) => if count == 0 { return },
+                count = self.requests.recv_many(&mut batch, Writer::BATCH_MAX) => if count == 0 { break },
                 () = alarm.rings() => {}
             }
             let ((sender, written), warn) = (oneshot::channel(), warn.clone());
@@ -108,6 +108,9 @@ impl DataDir {
             });
             let Ok(dir) = written.await else { return };
             self = dir;
+        }
+        if let Some(reason) = self.writer.failure.take() {
+            let _ = failed.send(reason);
         }
     }
 }
@@ -141,6 +144,20 @@ fn lock(dir: &Path) -> io::Result<Lock> {
 fn registrations_path(dir: &Path) -> PathBuf {
     let (path, earlier) = (dir.join(RegistrationLog::FILE), dir.join("registrations"));
     if !path.exists() && earlier.is_file() { earlier } else { path }
+}
+
+fn key_warning(configured: &[Bytes], saved: &[Bytes], path: &Path) -> Option<String> {
+    let ignored = if !configured.iter().all(|key| saved.contains(key)) {
+        "a configured gossip key that is not in"
+    } else if configured.first()? != saved.first()? {
+        "the configured primary gossip key, because another key is primary in"
+    } else {
+        return None;
+    };
+    Some(format!(
+        "Ignoring {ignored} {}. Configure the cluster's current keys, or change them with `Handle::keys`",
+        path.display()
+    ))
 }
 
 /// One log entry per gossip key, starting with the primary key.

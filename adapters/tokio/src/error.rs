@@ -96,6 +96,9 @@ pub enum Error {
     /// before that reply is on disk.
     #[error("the actor's storage failed, and the node has stopped: {0}")]
     Storage(String),
+    /// The node has stopped, but its last write failed or did not finish within 30 seconds. Acknowledged data is safe.
+    #[error("the node has stopped without saving its latest state: {0}")]
+    NotSaved(String),
 }
 
 /// An OS error as Serf prints it: in lower case, without its number.

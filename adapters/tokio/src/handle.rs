@@ -409,6 +409,7 @@ impl Handle {
     ///
     /// # Errors
     /// [`Error::Panicked`] or [`Error::Storage`] if the node had already stopped because of a panic or a failed write.
+    /// [`Error::NotSaved`] if its last write failed or hangs.
     pub async fn shutdown(&self) -> Result<(), Error> {
         // If this fails, the node has ended already.
         let _ = self.requests.send(Request::Shutdown).await;

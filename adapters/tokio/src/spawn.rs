@@ -27,7 +27,7 @@ use crate::requests::Requests;
 use crate::resolve::Resolver;
 use crate::runtime::{Bound, Runtime};
 use crate::stream::{Limits, Streams};
-use crate::task::{EndWatcher, Shared, supervise};
+use crate::task::{EndWatcher, Shared, finish_writes, supervise};
 use crate::udp::{Udp, zone};
 
 /// Requests that may wait for the node; more make their senders wait.
@@ -156,11 +156,13 @@ fn create<R: Runtime>(
     let counters = Arc::new(Counters::default());
     let (requests, requested) = mpsc::channel(REQUESTS_MAX);
     let (completer, completions) = mpsc::unbounded_channel();
+    let (failed, failure) = oneshot::channel();
+    let writes = finish_writes(runtime.clone(), unlocked, failure);
     if let Some(data_dir) = data_dir {
         // No caller gets this token.
         let (token, command) = (Token(0), Command::Seek(former_members(&config.name, &options.restored)));
         feed(&mut node, Time::ZERO, Input::Command { token, command });
-        runtime.spawn(data_dir.run(runtime.clone(), completer.clone()));
+        runtime.spawn(data_dir.run(runtime.clone(), completer.clone(), failed));
     }
     let (ended, ender) = EndWatcher::new();
     let (events, subscription) =
@@ -203,7 +205,7 @@ fn create<R: Runtime>(
         runtime,
         pending: Waiters::default(),
     };
-    let task = supervise(driver.run(), unlocked, ender);
+    let task = supervise(driver.run(), writes, ender);
     #[cfg(feature = "tracing")]
     let task = tracing::Instrument::instrument(task, tracing::info_span!("node", name = %config.name));
     Ok((handle, subscription, task))

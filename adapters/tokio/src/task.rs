@@ -10,6 +10,7 @@ use std::pin::pin;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 use std::task::Poll;
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use tidings_core::registry::RegistryView;
@@ -21,6 +22,7 @@ use crate::error::Error;
 use crate::events::AnswerSender;
 use crate::metrics::Counters;
 use crate::requests::MemberAnswer;
+use crate::runtime::{Alarm as _, Runtime};
 
 /// A message from a handle to the node's task.
 pub(crate) enum Request {
@@ -89,12 +91,34 @@ impl EndWatcher {
     }
 }
 
+/// How long a stopped node waits for its last write.
+const LAST_WRITE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Waits for the writes that outlast the node's task, so that a new node can open the files at once. `unlocked` ends
+/// after them, and `failure` has the reason if the last write to the data directory failed.
+pub(crate) async fn finish_writes(
+    runtime: impl Runtime,
+    unlocked: oneshot::Receiver<()>,
+    mut failure: oneshot::Receiver<String>,
+) -> Result<(), Error> {
+    let timeout = async {
+        let mut alarm = runtime.alarm();
+        alarm.set(runtime.now() + LAST_WRITE_TIMEOUT);
+        alarm.rings().await;
+    };
+    tokio::select! {
+        biased;
+        _ = unlocked => failure.try_recv().map_or(Ok(()), |reason| Err(Error::NotSaved(reason))),
+        () = timeout => Err(Error::NotSaved(format!(
+            "a write has not finished within {LAST_WRITE_TIMEOUT:?}; the files stay locked until it does"
+        ))),
+    }
+}
+
 /// Runs the node's task, and publishes how it ended once all its resources are dropped.
-///
-/// A write may outlast the task. `unlocked` ends after it, so that a new node can open the actor's storage at once.
 pub(crate) async fn supervise(
     task: impl Future<Output = Error>,
-    unlocked: oneshot::Receiver<()>,
+    writes: impl Future<Output = Result<(), Error>>,
     reporter: EndReporter,
 ) {
     let end = {
@@ -105,8 +129,8 @@ pub(crate) async fn supervise(
         })
         .await
     };
-    let _ = unlocked.await;
-    reporter.cause.get_or_init(|| end);
+    let unsaved = writes.await.err().filter(|_| end == Error::Stopped);
+    reporter.cause.get_or_init(|| unsaved.unwrap_or(end));
 }
 
 fn panic_text(panic: &(dyn Any + Send)) -> String {
@@ -142,7 +166,7 @@ mod tests {
             task.await;
             Error::Stopped
         };
-        tokio::spawn(supervise(task, oneshot::channel().1, ender));
+        tokio::spawn(supervise(task, async { Ok(()) }, ender));
         Handle { requests, events, ended, changed: Default::default(), shared }
     }
 
@@ -168,6 +192,13 @@ mod tests {
         let handle = handle(async move { drop(requested) }, requests);
         assert_eq!(handle.leave().await, Err(Error::Stopped));
         assert_eq!(handle.shutdown().await, Ok(()));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_hung_disk_does_not_block_a_shutdown_forever() {
+        let (_hung, unlocked) = oneshot::channel();
+        let result = finish_writes(Tokio::current().unwrap(), unlocked, oneshot::channel().1).await;
+        assert!(result.unwrap_err().to_string().contains("has not finished within 30s"));
     }
 
     #[test]

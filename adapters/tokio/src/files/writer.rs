@@ -31,7 +31,8 @@ pub struct Writer {
     keyring: Option<KeyringFile>,
     registrations: Option<RegistrationLog>,
     snapshot: Option<SnapshotFile>,
-    is_failing: bool,
+    /// Why writes are failing.
+    pub(crate) failure: Option<String>,
 }
 
 impl Writer {
@@ -47,7 +48,7 @@ impl Writer {
         registrations: Option<RegistrationLog>,
         snapshot: Option<SnapshotFile>,
     ) -> Self {
-        Writer { keyring, registrations, snapshot, is_failing: false }
+        Writer { keyring, registrations, snapshot, failure: None }
     }
 
     pub const fn has_files(&self) -> bool {
@@ -57,14 +58,14 @@ impl Writer {
     /// Blocks until a batch is written, and replies to its requests. An empty batch only repairs the files.
     pub fn write(&mut self, batch: Vec<PersistRequest>, report: &dyn Fn(Report)) {
         match self.try_write(batch, report) {
-            Some(failure) if !self.is_failing => {
-                self.is_failing = true;
+            Some(failure) if self.failure.is_none() => {
+                self.failure = Some(failure.clone());
                 report(Report::Failing(failure));
             }
-            None if self.is_failing
+            None if self.failure.is_some()
                 && !self.registrations.as_ref().is_some_and(RegistrationLog::has_failed) =>
             {
-                self.is_failing = false;
+                self.failure = None;
                 report(Report::Recovered);
             }
             _ => {}

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tidings_core::{Config, Event, KeyCommand, Status};
-use tidings_tokio::{Events, Handle, Notice, Options, SpawnError, mpsc};
+use tidings_tokio::{Error, Events, Handle, Notice, Options, SpawnError, mpsc};
 
 use super::Host;
 use crate::{loopback, wait};
@@ -94,9 +94,13 @@ pub fn a_retired_gossip_key_does_not_come_back<H: Host>() {
         H::wait(node.keys(command)).unwrap();
     }
     H::wait(node.shutdown()).unwrap();
-    let (node, mut events) = H::start(config, in_dir(dir.path()));
-    assert_eq!(node.config().security.keys, [new, spare]);
+    let (node, mut events) = H::start(config.clone(), in_dir(dir.path()));
+    assert_eq!(node.config().security.keys, [new.clone(), spare.clone()]);
     assert!(next::<H>(&mut events, warning).starts_with("Ignoring a configured gossip key"));
+    H::wait(node.shutdown()).unwrap();
+    config.security.keys = vec![spare, new];
+    let (_node, mut events) = H::start(config, in_dir(dir.path()));
+    assert!(next::<H>(&mut events, warning).starts_with("Ignoring the configured primary gossip key"));
 }
 
 pub fn a_directory_has_one_member_at_a_time<H: Host>() {
@@ -138,6 +142,9 @@ pub fn failed_writes_are_reported_and_retried<H: Host>() {
     // This makes every attempt to create the log fail, on any system and for any user.
     let obstacle = dir.path().join("registrations.log.tmp");
     fs::create_dir(&obstacle).unwrap();
+    let (node, _) = H::start(config("a"), in_dir(dir.path()));
+    H::wait(node.set_property("shard", "5")).unwrap_err();
+    assert!(matches!(H::wait(node.shutdown()), Err(Error::NotSaved(_))));
     let (node, mut events) = H::start(config("a"), in_dir(dir.path()));
     let error = H::wait(node.set_property("shard", "6")).unwrap_err().to_string();
     assert!(error.contains("registrations.log"), "{error}");
