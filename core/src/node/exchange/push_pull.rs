@@ -156,11 +156,11 @@ impl Node {
             }
             _ => self.merge(id, state, join),
         };
-        let Node { cx, cluster, swim, registry, .. } = self;
         let digest = match merged {
             Ok(digest) => digest,
-            Err(refusal) => return swim.refuse_state(cx, cluster, id, refusal),
+            Err(refusal) => return self.refuse_stream(id, StreamRefusal { refusal, reply: false }),
         };
+        let Node { cx, cluster, swim, registry, .. } = self;
         swim.stream_done(cx, &mut cluster.transport, id, itself);
         if join.is_some() && !itself {
             exchange_after_join(cx);

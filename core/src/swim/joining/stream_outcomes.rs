@@ -77,20 +77,6 @@ impl Swim {
         }
     }
 
-    /// Refuses the reply to a push/pull, and fails its stream.
-    pub(crate) fn refuse_state(
-        &mut self,
-        cx: &mut Context,
-        cluster: &mut Cluster,
-        id: StreamId,
-        refusal: Refusal,
-    ) {
-        let Some(stream) = cluster.transport.streams.open.get(&id) else { return };
-        let reason = refusal.to_string();
-        cx.refuse(stream.peer, refusal);
-        self.stream_failed(cx, cluster, id, &reason);
-    }
-
     /// A stream has timed out.
     pub(crate) fn on_stream_over(&mut self, cx: &mut Context, cluster: &mut Cluster, id: StreamId) {
         let stream = cluster.transport.streams.open.get(&id);
