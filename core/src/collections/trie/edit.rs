@@ -71,6 +71,9 @@ impl<R: Record> Subtree<R> {
             *self = Subtree { sum, node };
             return;
         }
+        if let Some(pool) = &mut pool {
+            pool::withdraw(pool, depth, self);
+        }
         match &mut self.node {
             Node::Empty => {
                 if let Edit::Put(record, _) = edit {

@@ -162,11 +162,16 @@ impl<R> Node<R> {
 
     /// See [`Record::prefetch`].
     pub(super) fn prefetch(&self) {
-        core::hint::black_box(match self {
+        core::hint::black_box(self.references());
+    }
+
+    /// How many parents, tries and pools hold this node.
+    pub(super) fn references(&self) -> usize {
+        match self {
             Node::Empty => 0,
             Node::Leaf(records) => Arc::strong_count(records),
             Node::Inner(inner) => Arc::strong_count(&inner.children),
-        });
+        }
     }
 
     /// See [`super::Trie::heap_bytes`].

@@ -2,10 +2,10 @@
 
 use core::fmt;
 
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
+use hashbrown::hash_map::Entry;
 
 use super::Record;
 use super::node::{DEPTH_MAX, Node, SLOT_BITS, Subtree, Summary};
@@ -68,11 +68,7 @@ impl<R> Pool<R> {
     pub fn sweep(&mut self) {
         // Parents are in earlier tables than their children, so one pass finds all unused nodes.
         for table in &mut self.tables {
-            table.retain(|_, node| match node {
-                Node::Empty => false,
-                Node::Leaf(records) => Arc::strong_count(records) > 1,
-                Node::Inner(inner) => Arc::strong_count(&inner.children) > 1,
-            });
+            table.retain(|_, node| node.references() > 1);
             if table.capacity() > 4 * table.len() {
                 table.shrink_to(2 * table.len());
             }
@@ -90,6 +86,19 @@ const fn table(depth: u32, sum: &Summary) -> usize {
 /// Looks up the node at `depth` whose records have this summary. Returns `None` if there is no pool or no such node.
 pub(super) fn find<R>(pool: Option<&Pool<R>>, depth: u32, sum: &Summary) -> Option<Node<R>> {
     pool?.tables.get(table(depth, sum))?.get(sum).cloned()
+}
+
+/// Takes a subtree out of the pool if no other trie uses it, so that the caller can edit it in place. While many tries
+/// change in different orders, as during a join storm, nearly every edit would otherwise copy its whole path.
+pub(super) fn withdraw<R>(pool: &mut Pool<R>, depth: u32, subtree: &Subtree<R>) {
+    if subtree.node.references() == 2
+        && let Some(table) = pool.tables.get_mut(table(depth, &subtree.sum))
+        && let Entry::Occupied(entry) = table.entry(subtree.sum)
+        && entry.get().same(&subtree.node)
+    {
+        entry.remove();
+        pool.len -= 1;
+    }
 }
 
 /// Adds a subtree to the pool, if there is one.
