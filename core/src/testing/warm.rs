@@ -6,6 +6,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::config::Config;
+use crate::context::timers::Tick;
 use crate::interface::error::ConfigError;
 use crate::interface::lamport::LamportTime;
 use crate::interface::time::Time;
@@ -83,6 +84,11 @@ impl Node {
         node.cluster.members = Members::converged(view, node.cluster.members.local.clone());
         node.cluster.members.local.mark_joined();
         node.swim.skip_startup(&mut node.cx, &node.cluster.members);
+        // Real members have started at different times. If their timers were in step, a partition would heal at the
+        // same moment with every seed.
+        let phase = f64::from(u16::from_le_bytes([seed[0], seed[1]])) / 65_536.0;
+        let wait = node.cx.config.members.reconnect_interval.mul_f64(1.0 - phase);
+        node.cx.timers.set_tick(Tick::Reconnect, now + wait);
         // It joined long ago: drop the outputs of its start.
         node.keep_writes();
         Ok(node)
