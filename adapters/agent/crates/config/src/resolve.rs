@@ -11,7 +11,6 @@ use tidings_agent_runtime::log::{Facility, Level};
 use tidings_agent_runtime::util::hostname::hostname;
 use tidings_agent_runtime::util::quote::{may_hold_secret, redacted};
 use tidings_client::socket_path;
-use tidings_core::config::Coalesce;
 use tidings_core::{Config, ConfigError as CoreError, JoinFailure};
 
 use super::control::{self, EncryptionConfig};
@@ -22,6 +21,7 @@ use super::mdns::{self, MdnsConfig};
 use super::registry::{self, RegistryConfig};
 use super::seeds::{ConfiguredSeeds, SeedCommand};
 use super::settings::row;
+use super::settings::timings::{self, Conflict};
 use super::settings::values::Settings;
 use super::{keys, net, tags, template};
 use crate::handlers::WATCHES_MAX;
@@ -32,9 +32,6 @@ const SHORTEST_WAIT: Duration = Duration::from_secs(1);
 
 /// Maximum bytes of `cluster_name`, which every packet carries.
 const CLUSTER_NAME_MAX: usize = 63;
-
-/// How long a user event waits at most for an earlier one.
-pub(super) const EVENT_ORDER: Duration = Duration::from_secs(1);
 
 /// Everything the agent runs with. All checks but those of [`AgentConfig::load_files`] are done.
 #[derive(Clone, Debug)]
@@ -169,7 +166,10 @@ pub fn resolve_with_levels(
     core.tags = tags::to_core(&live.tags);
     core.leave.broadcast_timeout = waits.broadcast;
     fill_core(&mut core, settings, key)?;
-    settings.timings.fill_core(&mut core)?;
+    settings
+        .timings
+        .fill_core(&mut core)
+        .map_err(|Conflict { key, reason }| ConfigError::Setting { key, reason })?;
     let mdns = mdns::config(settings)?;
     let registry = RegistryConfig::new(settings)?;
     registry.warn_of_unused(settings, notice);
@@ -367,15 +367,9 @@ fn profile(settings: &Settings, bind: SocketAddr) -> Result<Config, ConfigError>
         "" => hostname(),
         name => name.to_owned(),
     };
-    match row::text("profile", &settings.profile) {
-        "lan" => Ok(Config::lan(name, bind)),
-        "wan" => Ok(Config::wan(name, bind)),
-        "local" => Ok(Config::local(name, bind)),
-        other => {
-            let reason = format!("Unknown profile: {other}");
-            Err(ConfigError::Setting { key: "profile", reason })
-        }
-    }
+    let profile = row::text("profile", &settings.profile);
+    timings::profile(profile, name, bind)
+        .ok_or_else(|| ConfigError::Setting { key: "profile", reason: format!("Unknown profile: {profile}") })
 }
 
 fn fill_core(core: &mut Config, settings: &Settings, key: Option<Bytes>) -> Result<(), ConfigError> {
@@ -403,8 +397,6 @@ fn fill_core(core: &mut Config, settings: &Settings, key: Option<Bytes>) -> Resu
     core.members.tombstone_timeout = or(settings.tombstone_timeout, core.members.tombstone_timeout);
     // The agent coalesces member events itself, so that it can log each at once.
     core.members.coalesce = None;
-    core.events.coalesce = Some(Coalesce::default());
-    core.events.order_within = EVENT_ORDER;
     core.events.replay = settings.replay_on_join;
     core.events.size_limit = row::number("user_event_size_limit", settings.user_event_size_limit)?;
     core.queries.size_limit = row::number("query_size_limit", settings.query_size_limit)?;

@@ -3,7 +3,7 @@
 //!
 //! To add a setting, give it a field in [`Settings`](super::Settings) and a row here, and use it. Then run
 //! `TIDINGS_PACKAGING=write cargo test --workspace packaging`. The keys below `timings` write straight to the
-//! core's configuration; their rows are in `timings.rs`.
+//! core's configuration; their rows are in the `timings` crate.
 
 pub(crate) mod changes;
 pub(crate) mod dns_settings;

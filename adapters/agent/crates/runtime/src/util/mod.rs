@@ -2,7 +2,6 @@
 
 pub mod child_process;
 pub mod clients;
-pub mod duration;
 pub mod errors;
 pub mod flag_syntax;
 pub mod go;
@@ -12,9 +11,10 @@ pub mod listen;
 pub mod masked_url;
 pub mod mutex;
 pub mod output;
-pub mod quote;
 pub mod socket;
 pub mod spelling;
 pub mod text;
 pub mod unix_time;
 pub mod uuid;
+
+pub use tidings_agent_timings::{duration, quote};

@@ -5,7 +5,7 @@ use std::fmt;
 /// Shows a text in double quotes, with Go's escapes.
 ///
 /// ```
-/// use tidings_agent_runtime::util::quote::Quoted;
+/// use tidings_agent_timings::quote::Quoted;
 ///
 /// assert_eq!(Quoted("a \"b\"\n").to_string(), r#""a \"b\"\n""#);
 /// ```
@@ -29,7 +29,7 @@ impl fmt::Display for Quoted<'_> {
 /// Displays untrusted text on one line, with Go's escapes for characters that would control a terminal.
 ///
 /// ```
-/// use tidings_agent_runtime::util::quote::EscapedText;
+/// use tidings_agent_timings::quote::EscapedText;
 ///
 /// assert_eq!(EscapedText("a \"b\"\n\u{1b}[2J").to_string(), r#"a "b"\n\x1b[2J"#);
 /// assert_eq!(EscapedText("1\u{202e}2").to_string(), r"1\u202e2");
@@ -48,7 +48,7 @@ impl fmt::Display for EscapedText<'_> {
 
 /// A message for the log, escaped like [`EscapedText`]. Tabs stay, and lines that begin with a tab or a comma, as in and after
 /// Serf's lists of errors: they cannot pass for another entry.
-pub(crate) struct LogText<'a>(pub(crate) &'a str);
+pub struct LogText<'a>(pub &'a str);
 
 impl fmt::Display for LogText<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -71,7 +71,7 @@ pub fn redacted(value: &str) -> &str {
 }
 
 /// Whether this is a bidirectional control character, which can disguise text.
-pub(crate) const fn is_bidi_control(c: char) -> bool {
+pub const fn is_bidi_control(c: char) -> bool {
     matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 

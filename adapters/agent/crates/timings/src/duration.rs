@@ -44,7 +44,7 @@ pub enum DurationError {
 /// Reads a duration in nanoseconds; it may be negative.
 ///
 /// ```
-/// use tidings_agent_runtime::util::duration::parse_nanos;
+/// use tidings_agent_timings::duration::parse_nanos;
 ///
 /// assert_eq!(parse_nanos("1.5h"), Ok(5_400_000_000_000));
 /// assert_eq!(parse_nanos("5").unwrap_err().to_string(), "time: missing unit in duration \"5\"");
@@ -148,7 +148,7 @@ fn fraction_of(digits: &str, scale: u64) -> u64 {
 ///
 /// ```
 /// use std::time::Duration;
-/// use tidings_agent_runtime::util::duration::format;
+/// use tidings_agent_timings::duration::format;
 ///
 /// assert_eq!(format(Duration::from_secs(90)), "1m30s");
 /// assert_eq!(format(Duration::from_millis(1500)), "1.5s");
