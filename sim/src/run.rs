@@ -367,12 +367,18 @@ impl Healed {
     }
 
     fn agreement<R: Rider>(&self, cluster: &Cluster<R>) -> Result<(), Disagreement> {
-        self.agreement_on_members(cluster)
-            .and_then(|()| cluster.registry_agreement_among(&self.living(cluster)))
+        self.agreement_on_members(cluster)?;
+        let living = self.living(cluster);
+        let has_registry = living.iter().any(|host| cluster.host(*host).config().registry.enabled);
+        if has_registry { cluster.registry_agreement_among(&living) } else { Ok(()) }
     }
 
     fn agreement_on_members<R: Rider>(&self, cluster: &Cluster<R>) -> Result<(), Disagreement> {
         let living = self.living(cluster);
+        if living.is_empty() {
+            // That is no fault of the protocol, and random scripts can cause it.
+            return Ok(());
+        }
         if self.tainted { cluster.agreement_among_lies(&living) } else { cluster.agreement_among(&living) }
     }
 

@@ -36,7 +36,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 ///
 /// Every call takes effect at the current virtual time; time passes only in [`run`](Self::run) and
 /// [`eventually`](Self::eventually). The same plan and the same calls give the same run, byte for byte, and
-/// so the same [`digest`](World::digest).
+/// so the same [`digest`](World::digest). A method that starts a fault panics if none of the hosts that you list exists.
 pub struct Cluster<R: Rider = ()> {
     pub(crate) world: World<R>,
     pub(crate) invariants: Vec<Invariant<R>>,
@@ -244,9 +244,30 @@ impl<R: Rider> Cluster<R> {
     }
 
     fn hold(&mut self, host: HostId, what: FaultKind) -> &mut Self {
-        let fault = self.world.begin(what);
+        let fault = self.begin_fault(what);
         self.holds.entry(host).or_default().push(fault);
         self
+    }
+
+    #[track_caller]
+    fn begin_fault(&mut self, mut what: FaultKind) -> usize {
+        self.check_targets(&mut what);
+        self.world.begin(what)
+    }
+
+    /// A fault on hosts that do not exist would let a test pass without testing anything.
+    #[track_caller]
+    fn check_targets(&self, what: &mut FaultKind) {
+        let count = self.hosts().len();
+        for pick in what.picks() {
+            let Pick::These(hosts) = pick else { continue };
+            if let Some(host) = hosts.iter().find(|host| **host >= count) {
+                let problem =
+                    format!("there is no host {host}: the cluster has {count} hosts, numbered from 0");
+                assert!(hosts.iter().any(|host| *host < count), "{problem}");
+                eprintln!("warning: {problem}");
+            }
+        }
     }
 
     /// Schedules a fault. Its start time is relative to the start of the run.
@@ -263,7 +284,9 @@ impl<R: Rider> Cluster<R> {
     }
 
     /// Starts a fault now, for the given duration.
-    pub fn trouble(&mut self, lasts: Duration, what: FaultKind) -> &mut Self {
+    #[track_caller]
+    pub fn trouble(&mut self, lasts: Duration, mut what: FaultKind) -> &mut Self {
+        self.check_targets(&mut what);
         let at = self.now().since(Time::ZERO);
         self.fault(Fault::new(at, lasts, what))
     }
@@ -271,16 +294,18 @@ impl<R: Rider> Cluster<R> {
     // Network faults.
 
     /// Partitions the hosts in `side` from all others.
+    #[track_caller]
     pub fn partition(&mut self, side: &[HostId]) -> &mut Self {
-        let cut = self.world.begin(FaultKind::Partition { shape: Shape::Apart(Pick::These(side.to_vec())) });
+        let cut = self.begin_fault(FaultKind::Partition { shape: Shape::Apart(Pick::These(side.to_vec())) });
         self.cuts.push(cut);
         self
     }
 
     /// Blocks the link from one host to another, in that direction only.
+    #[track_caller]
     pub fn cut(&mut self, from: HostId, to: HostId) -> &mut Self {
         let links = LinkPick { from: Pick::These(vec![from]), to: Pick::These(vec![to]), both: false };
-        let cut = self.world.begin(FaultKind::Block { datagrams: true, streams: true, links });
+        let cut = self.begin_fault(FaultKind::Block { datagrams: true, streams: true, links });
         self.cuts.push(cut);
         self
     }
@@ -295,7 +320,7 @@ impl<R: Rider> Cluster<R> {
 
     /// Drops each packet with probability `rate` (0.0 to 1.0), until [`heal`](Self::heal) is called.
     pub fn loss(&mut self, rate: f64) -> &mut Self {
-        let cut = self.world.begin(FaultKind::Loss { rate, links: LinkPick::default() });
+        let cut = self.begin_fault(FaultKind::Loss { rate, links: LinkPick::default() });
         self.cuts.push(cut);
         self
     }

@@ -50,6 +50,7 @@ impl<R: Rider> Cluster<R> {
     pub(crate) fn failure_now(&self, what: &str) -> String {
         match self.agreement() {
             Ok(()) => self.failure(&format!("{what}; all hosts agree"), self.now(), &[]),
+            Err(wrong) if wrong.at.is_empty() => self.failure(&format!("{what}; {wrong}"), self.now(), &[]),
             Err(wrong) => {
                 let members = [wrong.at.clone(), wrong.about.clone()];
                 self.failure(&format!("{what}; {wrong}"), self.now(), &members)

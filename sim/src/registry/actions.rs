@@ -15,7 +15,15 @@ use crate::workload::Task;
 impl<R: Rider> Cluster<R> {
     /// Registers a service instance on a host, replacing the host's existing instance of that service. Returns a token
     /// for looking up the [reply](crate::World::reply).
+    ///
+    /// A host without a [registry](crate::Plan::registry) rejects the registration, and this method prints a warning.
     pub fn register(&mut self, host: HostId, what: Registration) -> Token {
+        if !self.host(host).config().registry.enabled {
+            let name = self.host(host).name();
+            eprintln!(
+                "warning: {name} has no registry, so it rejects the registration; call `registry()` before `start()`"
+            );
+        }
         self.action_log.beyond.insert("service registrations");
         self.world.ask_registry(host, what.command())
     }

@@ -53,21 +53,28 @@ impl<R: Rider> World<R> {
     }
 
     /// Returns whether all running hosts with a registry report `health` for the instance of `service` on host `of`.
-    /// Pass `None` to check that no host knows the instance.
+    /// Pass `None` to check that no host knows the instance. Returns `false` if no running host has a
+    /// [registry](crate::Plan::registry).
     #[must_use]
     pub fn all_hold_health(&self, of: HostId, service: &str, health: Option<Health>) -> bool {
-        self.registrars().into_iter().all(|at| self.health(at, of, service) == health)
+        self.all_registrars(|at| self.health(at, of, service) == health)
     }
 
     /// Returns whether all running hosts with a registry see `service` on exactly the hosts listed in `on`.
+    /// Returns `false` if no running host has a [registry](crate::Plan::registry).
     #[must_use]
     pub fn all_see(&self, service: &str, on: &[HostId]) -> bool {
         let mut expected: Vec<&str> = on.iter().map(|host| self.host(*host).name()).collect();
         expected.sort_unstable();
-        self.registrars().into_iter().all(|at| {
+        self.all_registrars(|at| {
             let seen = self.instances(at, service);
             seen.iter().map(|seen| &*seen.node).eq(expected.iter().copied())
         })
+    }
+
+    fn all_registrars(&self, holds: impl FnMut(HostId) -> bool) -> bool {
+        let hosts = self.registrars();
+        !hosts.is_empty() && hosts.into_iter().all(holds)
     }
 
     /// Returns the running hosts that have the service registry enabled.
@@ -81,12 +88,14 @@ impl<R: Rider> World<R> {
     /// that are down or have no service registry.
     ///
     /// # Errors
-    /// The first disagreement found.
+    /// The first disagreement found. It is also an error if all hosts are skipped.
     pub fn registry_agreement_among(&self, hosts: &[HostId]) -> Result<(), Disagreement> {
         let has_registry = |host: &&HostId| self.host(**host).config.registry.enabled;
         let mut nodes =
             hosts.iter().filter(has_registry).filter_map(|host| Some((*host, self.host(*host).node()?)));
-        let Some((first, reference)) = nodes.next() else { return Ok(()) };
+        let Some((first, reference)) = nodes.next() else {
+            return Err(Disagreement::unobserved("none of the hosts is running with a registry"));
+        };
         let (view, registry) = (reference.view(), reference.registry());
         for (host, node) in nodes {
             let other = node.registry();

@@ -72,13 +72,16 @@ impl<R: Rider> World<R> {
     }
 
     /// Returns whether one host has the given status in the member lists of all other running hosts. `of` is the host
-    /// to look up. If `status` is `None`, checks that the host is in none of those lists.
+    /// to look up. If `status` is `None`, checks that the host is in none of those lists. Returns `false` if no other
+    /// host is running.
     #[must_use]
     pub fn all_hold(&self, of: HostId, status: Option<Status>) -> bool {
-        self.living().into_iter().filter(|at| *at != of).all(|at| self.status(at, of) == status)
+        let mut others = self.living().into_iter().filter(|at| *at != of).peekable();
+        others.peek().is_some() && others.all(|at| self.status(at, of) == status)
     }
 
     /// Returns whether the member lists of all running hosts match, and show exactly the running hosts as alive.
+    /// Returns `false` if no host is running.
     #[must_use]
     pub fn converged(&self) -> bool {
         self.agreement().is_ok()
@@ -87,7 +90,7 @@ impl<R: Rider> World<R> {
     /// Like [`converged`](Self::converged), but returns details for an assertion message.
     ///
     /// # Errors
-    /// The first disagreement found.
+    /// The first disagreement found. It is also an error if none of the hosts is running.
     pub fn agreement(&self) -> Result<(), Disagreement> {
         self.agreement_among(&self.living())
     }
@@ -96,7 +99,7 @@ impl<R: Rider> World<R> {
     /// and must show exactly the group's running hosts as alive.
     ///
     /// # Errors
-    /// The first disagreement found.
+    /// The first disagreement found. It is also an error if none of the hosts is running.
     pub fn agreement_among(&self, hosts: &[HostId]) -> Result<(), Disagreement> {
         self.agreement_with(hosts, equal)
     }
@@ -109,7 +112,7 @@ impl<R: Rider> World<R> {
     /// maximum value.
     ///
     /// # Errors
-    /// The first disagreement found.
+    /// The first disagreement found. It is also an error if none of the hosts is running.
     pub fn agreement_among_lies(&self, hosts: &[HostId]) -> Result<(), Disagreement> {
         self.agreement_with(hosts, coarsely_equal)
     }
@@ -123,7 +126,9 @@ impl<R: Rider> World<R> {
             .iter()
             .filter_map(|host| Some((self.hosts[*host].name(), self.hosts[*host].node()?.view())))
             .collect();
-        let Some((first, reference)) = views.first() else { return Ok(()) };
+        let Some((first, reference)) = views.first() else {
+            return Err(Disagreement::unobserved("none of the hosts is running"));
+        };
         let wrong =
             |about: &str, what: String| Disagreement { at: (*first).into(), about: about.into(), what };
         for (name, _) in &views {
@@ -251,6 +256,13 @@ pub struct Disagreement {
     pub about: String,
     /// The difference, in a sentence.
     pub what: String,
+}
+
+impl Disagreement {
+    /// There is nothing to compare, which must not pass for agreement.
+    pub(crate) fn unobserved(why: &str) -> Self {
+        Disagreement { at: String::new(), about: String::new(), what: why.into() }
+    }
 }
 
 impl fmt::Display for Disagreement {
