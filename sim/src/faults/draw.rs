@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 use super::{CrashPoint, FaultKind, LinkPick, Pick, RestartMode, Shape};
 use crate::rng::SeededRng;
 
+/// The share of the random crashes that are aimed at writes and replies.
+const AIMED: f64 = 0.3;
+
 /// A category of faults. Scripts use groups to choose which kinds of faults are generated at random.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -25,7 +28,7 @@ pub enum Group {
     Slowness,
     /// Clocks that are wrong, and timers that are late.
     Clocks,
-    /// Full disks.
+    /// Full and slow disks.
     Resources,
     /// Corrupted or truncated packets.
     Damage,
@@ -78,10 +81,13 @@ impl Group {
             Self::Delay => delay(rng),
             Self::Links => link(rng),
             Self::Partitions => partition(rng),
-            Self::Process => process(rng),
+            Self::Process => {
+                let untimed = process(rng);
+                if rng.chance(AIMED) { aimed(rng, n) } else { untimed }
+            }
             Self::Slowness => slowness(rng),
             Self::Clocks => clock(rng),
-            Self::Resources => FaultKind::FullDisk { members: members(rng) },
+            Self::Resources => disk(rng),
             Self::Damage => damage(rng),
             Self::Hostile => hostile(rng, n),
         }
@@ -111,6 +117,8 @@ impl FaultKind {
             Self::Partition { .. } | Self::Flap { .. } | Self::Mend { .. } => Group::Partitions,
             Self::Crash { .. }
             | Self::CrashAt { .. }
+            | Self::CrashAtWrite { .. }
+            | Self::CrashAtReply { .. }
             | Self::PowerLoss { .. }
             | Self::RestartAlone { .. }
             | Self::Replace { .. }
@@ -127,7 +135,7 @@ impl FaultKind {
             | Self::CoarseTimers { .. }
             | Self::LateTimers { .. }
             | Self::Suspend { .. } => Group::Clocks,
-            Self::FullDisk { .. } => Group::Resources,
+            Self::FullDisk { .. } | Self::SlowDisk { .. } => Group::Resources,
             Self::Corrupt { .. } | Self::Truncate { .. } => Group::Damage,
             Self::Hostile { .. } => Group::Hostile,
         }
@@ -243,6 +251,26 @@ fn process(rng: &mut SeededRng) -> FaultKind {
         return FaultKind::CrashAt { members, moment, comes_back };
     }
     FaultKind::Crash { members, comes_back, rolling: rng.chance(0.3) }
+}
+
+fn aimed(rng: &mut SeededRng, n: usize) -> FaultKind {
+    // A replicated service loses data only if most of its replicas do.
+    let members = if rng.chance(0.7) { Pick::Random(n.min(5)) } else { members(rng) };
+    // After a long outage, newer writes would cover up the damage.
+    let (rate, down) = ([0.1, 0.3, 0.5, 0.8][rng.index(4)], ms([5, 20, 100, 1000][rng.index(4)]));
+    let power_loss = rng.chance(0.75);
+    if rng.chance(0.6) {
+        return FaultKind::CrashAtWrite { members, rate, down, power_loss };
+    }
+    FaultKind::CrashAtReply { members, rate, down, power_loss }
+}
+
+fn disk(rng: &mut SeededRng) -> FaultKind {
+    let members = members(rng);
+    if rng.chance(0.5) {
+        return FaultKind::SlowDisk { members, write: ms(10 + rng.below(1000)) };
+    }
+    FaultKind::FullDisk { members }
 }
 
 fn slowness(rng: &mut SeededRng) -> FaultKind {

@@ -12,7 +12,7 @@ use tidings_core::{Command, StreamId, Time};
 
 use super::plan::{Faults, Planned, Undo};
 use super::sort::sort;
-use super::{FaultKind, LastingFault, LinkPick, Pick, Replacement};
+use super::{FaultKind, LastingFault, LinkPick, Pick, Replacement, Trigger};
 use crate::machine::host::{Host, HostInput};
 use crate::net::condition::Change;
 use crate::net::stream::Part;
@@ -126,6 +126,12 @@ impl<R> Injector<'_, R> {
             FaultKind::RestartAlone { members, retry } => self.start_restart_alone(members, *retry),
             FaultKind::ReuseAddress { members, after } => self.start_address_reuse(members, *after),
             FaultKind::Replace { members, crash } => self.retire(members, *crash),
+            FaultKind::CrashAtWrite { members, rate, .. } => {
+                self.start_aiming(members, Trigger::Write, *rate)
+            }
+            FaultKind::CrashAtReply { members, rate, .. } => {
+                self.start_aiming(members, Trigger::Reply, *rate)
+            }
             FaultKind::Naps { members, .. } => self.start_naps(members),
             FaultKind::CrashAt { members, moment, .. } | FaultKind::FreezeAt { members, moment } => {
                 let hosts = self.pick(members);
@@ -153,6 +159,7 @@ impl<R> Injector<'_, R> {
         | FaultKind::CoarseTimers { members, .. }
         | FaultKind::LateTimers { members, .. }
         | FaultKind::Suspend { members }
+        | FaultKind::SlowDisk { members, .. }
         | FaultKind::FullDisk { members }) = fault_kind
         else {
             return;
@@ -207,6 +214,10 @@ impl<R> Injector<'_, R> {
                 FaultKind::FullDisk { .. } => {
                     machine.disk.set_full(true);
                     Undo::DiskSpace(host)
+                }
+                FaultKind::SlowDisk { write, .. } => {
+                    machine.disk.delay += *write;
+                    Undo::DiskSpeed(host, *write)
                 }
                 FaultKind::ClockJump { by, .. } => {
                     machine.clock.jump(now, *by);
@@ -357,6 +368,7 @@ impl<R> Injector<'_, R> {
                 }
                 self.undo(Undo::Thaw(host));
             }
+            Undo::DiskSpeed(host, write) => self.hosts[host].disk.delay -= write,
             Undo::DiskSpace(host) => {
                 let full = self.faults.still_does(&Undo::DiskSpace(host));
                 self.hosts[host].disk.set_full(full);

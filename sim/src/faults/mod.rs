@@ -3,6 +3,7 @@
 //! Each fault has its own random number generator, so removing one fault from a simulation does not change the random
 //! choices of the others.
 
+mod aimed;
 mod core;
 mod crash_point;
 mod draw;
@@ -24,6 +25,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::aimed::Trigger;
 pub use self::core::{Core, Fate, LastingFault};
 pub use self::crash_point::CrashPoint;
 #[doc(hidden)]
@@ -405,6 +407,36 @@ pub enum FaultKind {
         kind: LastingFault,
         #[serde(default)]
         members: Pick,
+    },
+    /// Disk writes are slow. `write` is how long each one takes, instead of a millisecond.
+    SlowDisk {
+        members: Pick,
+        #[serde(with = "crate::span")]
+        write: Duration,
+    },
+    /// Processes crash while they wait for a disk write. `rate` is the probability for each write (default: 1.0). If
+    /// `power_loss` is set, the machine loses power, and with it all or part of the write.
+    ///
+    /// A process restarts with its state after the time `down`, and can then crash again.
+    CrashAtWrite {
+        members: Pick,
+        #[serde(default = "always")]
+        rate: f64,
+        #[serde(with = "crate::span")]
+        down: Duration,
+        #[serde(default, skip_serializing_if = "is_default")]
+        power_loss: bool,
+    },
+    /// Like [`CrashAtWrite`](Self::CrashAtWrite), but processes crash just after they have replied to a call, a request
+    /// or a command. No write that starts after the reply completes.
+    CrashAtReply {
+        members: Pick,
+        #[serde(default = "always")]
+        rate: f64,
+        #[serde(with = "crate::span")]
+        down: Duration,
+        #[serde(default, skip_serializing_if = "is_default")]
+        power_loss: bool,
     },
 }
 

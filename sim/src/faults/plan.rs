@@ -1,9 +1,11 @@
 //! All faults of a run: which are scheduled, which are active, and how each is undone.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tidings_core::{Output, Time};
 
+use super::aimed::Target;
 use super::crash_point::{CrashPoint, Doomed};
 use super::operator::Retired;
 use super::{Fault, FaultKind, Replacement, RestartMode};
@@ -33,6 +35,7 @@ pub(super) enum Undo {
     SetBack(HostId),
     ResumeClock(HostId),
     DiskSpace(HostId),
+    DiskSpeed(HostId, Duration),
 }
 
 impl Undo {
@@ -52,6 +55,7 @@ impl Undo {
             | Self::Lateness(host, _)
             | Self::SetBack(host)
             | Self::ResumeClock(host)
+            | Self::DiskSpeed(host, _)
             | Self::DiskSpace(host) => Some(*host),
         }
     }
@@ -82,6 +86,8 @@ pub(crate) struct Faults {
     active: usize,
     /// Hosts whose processes wait for a crash point.
     doomed: Vec<Doomed>,
+    /// Hosts whose writes and replies may lead to a crash.
+    pub(super) targets: BTreeMap<HostId, Vec<Target>>,
     pub(super) retired: Vec<Retired>,
     /// When faults without a duration end, if known.
     pub(super) end: Option<Time>,
@@ -89,7 +95,15 @@ pub(crate) struct Faults {
 
 impl Faults {
     pub(crate) const fn new(seed: u64) -> Self {
-        Faults { seed, planned: Vec::new(), active: 0, doomed: Vec::new(), retired: Vec::new(), end: None }
+        Faults {
+            seed,
+            planned: Vec::new(),
+            active: 0,
+            doomed: Vec::new(),
+            targets: BTreeMap::new(),
+            retired: Vec::new(),
+            end: None,
+        }
     }
 
     /// Adds a fault; returns its number.

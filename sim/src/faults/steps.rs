@@ -68,6 +68,10 @@ impl<R> Injector<'_, R> {
                     self.crash(*host, comes_back, true);
                 }
             }
+            FaultKind::CrashAtWrite { down, power_loss, .. }
+            | FaultKind::CrashAtReply { down, power_loss, .. } => {
+                self.crash_or_restart(step, down, power_loss);
+            }
             FaultKind::FreezeAt { .. } => {
                 if let Some(host) = hosts.get(step as usize) {
                     self.freeze(*host);

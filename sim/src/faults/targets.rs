@@ -31,6 +31,9 @@ impl FaultKind {
             | Self::ResetStreams { members, .. }
             | Self::Crash { members, .. }
             | Self::CrashAt { members, .. }
+            | Self::CrashAtWrite { members, .. }
+            | Self::CrashAtReply { members, .. }
+            | Self::SlowDisk { members, .. }
             | Self::PowerLoss { members, .. }
             | Self::RestartAlone { members, .. }
             | Self::Replace { members, .. }

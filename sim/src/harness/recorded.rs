@@ -3,7 +3,7 @@
 //! The script leaves out the following, and says so in comments:
 //!
 //! - Commands from actors or riders, such as sending user events or changing tags, and the calls that led to them.
-//! - A process that stopped because its disk was full.
+//! - A process that stopped because its disk was full, or that crashed at an actor's write or reply.
 //! - The load that actors or riders cause, which can delay or reorder their member's actions. This matters if the run
 //!   has slow CPUs, slow links, full socket buffers, late timers or `shuffle_ties`.
 //! - Tags and other configuration, if they affect the protocol or how much data fits into a packet.
@@ -57,6 +57,9 @@ impl<R: Rider> Cluster<R> {
             beyond.insert("riders");
             if self.riders.intervened_at.is_some() {
                 beyond.insert("commands issued by riders, and processes that they stopped");
+            }
+            if fault.iter().any(|fault| fault.what.is_aimed()) {
+                beyond.insert("the writes and replies of riders at which processes crashed");
             }
             if self.feels_load(&fault) {
                 beyond.insert("the load that riders put on CPUs, socket buffers, links and timers");

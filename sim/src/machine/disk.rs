@@ -2,9 +2,13 @@
 //! may fail or tear.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use bytes::Bytes;
-use tidings_core::{Persist, PersistId};
+use tidings_core::{Persist, PersistId, Time};
+
+/// How long a write takes without faults.
+const WRITE_TIME: Duration = Duration::from_millis(1);
 
 /// A host's simulated disk, which holds the state that survives a restart: the saved member list (the *snapshot*), the
 /// gossip encryption keys, service registrations, and any data written by your own state machine (a
@@ -23,6 +27,10 @@ pub struct Disk {
     is_other: bool,
     keyring: Vec<Bytes>,
     full: bool,
+    /// How long a write takes while faults slow the disk, or else zero.
+    pub(crate) delay: Duration,
+    /// No write completes before this time.
+    busy_until: Time,
 }
 
 /// A log whose writer is notified when a write is durable.
@@ -122,6 +130,20 @@ impl Disk {
         Ok(())
     }
 
+    /// Returns how long a write that starts now takes. It never overtakes a slow write.
+    pub(crate) fn write_time(&mut self, now: Time) -> Duration {
+        let time = WRITE_TIME.max(self.delay).max(self.busy_until.since(now));
+        if time > WRITE_TIME {
+            self.stall(now + time);
+        }
+        time
+    }
+
+    /// Makes new writes complete after `until`.
+    pub(crate) fn stall(&mut self, until: Time) {
+        self.busy_until = self.busy_until.max(until + Duration::from_nanos(1));
+    }
+
     fn has_room(&self) -> Result<(), String> {
         if self.full { Err("no space left on device".into()) } else { Ok(()) }
     }
@@ -173,6 +195,7 @@ impl Disk {
     }
 
     pub(crate) fn closed(&mut self) {
+        self.busy_until = Time::ZERO;
         self.registry.settle();
         self.rider.settle();
     }
@@ -196,7 +219,7 @@ impl Disk {
 
     /// Empties the disk.
     pub fn wipe(&mut self) {
-        *self = Disk { full: self.full, is_other: true, ..Disk::default() };
+        *self = Disk { full: self.full, delay: self.delay, is_other: true, ..Disk::default() };
     }
 
     /// Creates an outdated backup for [`bring_back`](Self::bring_back) to restore. To make the backup look old, only

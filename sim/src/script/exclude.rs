@@ -25,12 +25,12 @@ const fn generated(group: Group) -> &'static [&'static str] {
         Group::Delay => &["delay", "rate", "mtu"],
         Group::Links => &["block", "clog", "swizzle-clog", "slow-streams", "reset-streams"],
         Group::Partitions => &["partition", "flap", "mend"],
-        Group::Process => &["crash", "crash-at", "power-loss"],
+        Group::Process => &["crash", "crash-at", "power-loss", "crash-at-write", "crash-at-reply"],
         Group::Slowness => &["freeze", "freeze-at", "block-io", "pauses", "naps", "slow-cpu"],
         Group::Clocks => {
             &["clock-jump", "clock-back", "clock-drift", "coarse-timers", "late-timers", "suspend"]
         }
-        Group::Resources => &["full-disk"],
+        Group::Resources => &["full-disk", "slow-disk"],
         Group::Damage => &["corrupt", "truncate"],
         Group::Hostile => &["hostile"],
     }
@@ -42,7 +42,19 @@ impl Random {
     }
 
     fn excludes_kind(&self, name: &str) -> bool {
-        self.lists(name) || self.lists(LOST_DISK) && matches!(name, "restart-alone" | "reuse-address")
+        self.lists(name)
+            || match name {
+                "restart-alone" | "reuse-address" => self.lists(LOST_DISK),
+                "crash-at-write" | "crash-at-reply" => {
+                    self.excludes_aimed(false) && self.excludes_aimed(true)
+                }
+                _ => false,
+            }
+    }
+
+    /// A service that cannot survive a crash or a power loss cannot survive an aimed one either.
+    fn excludes_aimed(&self, power_loss: bool) -> bool {
+        self.lists(if power_loss { "power-loss" } else { "crash" })
     }
 
     pub(super) fn excludes(&self, fault: &FaultKind) -> bool {
@@ -56,13 +68,18 @@ impl Random {
                 return true;
             }
         }
+        if let FaultKind::CrashAtWrite { power_loss, .. } | FaultKind::CrashAtReply { power_loss, .. } = fault
+            && self.excludes_aimed(*power_loss)
+        {
+            return true;
+        }
         !self.exclude.is_empty() && self.excludes_kind(&kind(fault))
     }
 
     /// The selected groups that have a fault that is not excluded.
     pub(super) fn allowed_groups(&self) -> Vec<Group> {
         let selected = self.groups.as_deref().unwrap_or(&Group::ALL).iter().copied();
-        selected.filter(|group| !generated(*group).iter().all(|name| self.lists(name))).collect()
+        selected.filter(|group| !generated(*group).iter().all(|name| self.excludes_kind(name))).collect()
     }
 
     pub(super) fn allows_accidents(&self) -> bool {
@@ -131,7 +148,7 @@ mod tests {
         let table: [(&str, &[&str]); 4] = [
             ("'lost-disk'", &lost),
             ("'never', 'clock-back'", &["never", "clock-back"]),
-            ("'power-loss', 'freeze'", &["power-loss", "freeze "]),
+            ("'power-loss', 'freeze'", &["power-loss", "power_loss", "freeze "]),
             ("'loss'", &["loss "]),
         ];
         let all = script("faults = 12\naccidents = 0.5").unwrap();
@@ -156,9 +173,10 @@ mod tests {
 
     #[test]
     fn a_group_without_faults_is_skipped() {
-        let script =
-            script("faults = 5\ngroups = ['resources', 'damage']\nexclude = ['full-disk', 'corrupt']")
-                .unwrap();
+        let script = script(
+            "faults = 5\ngroups = ['resources', 'damage']\nexclude = ['full-disk', 'slow-disk', 'corrupt']",
+        )
+        .unwrap();
         for seed in 0..50 {
             let faults = script.expand(seed).fault;
             assert!(
@@ -174,7 +192,14 @@ mod tests {
             ("exclude = ['lost-disks']", "\"lost-disks\" is unknown; valid names: lost-disk, afresh"),
             ("exclude = ['with-state']", "is unknown"),
             ("exclude = ['clocks']", "is a group; leave it out of `random.groups`"),
-            ("faults = 1\ngroups = ['resources']\nexclude = ['full-disk']", "excludes every fault"),
+            (
+                "faults = 1\ngroups = ['resources']\nexclude = ['full-disk', 'slow-disk']",
+                "excludes every fault",
+            ),
+            (
+                "faults = 1\ngroups = ['process']\nexclude = ['crash', 'crash-at', 'power-loss']",
+                "excludes every fault",
+            ),
             ("accidents = 0.1\nexclude = ['lost-disk', 'reject']", "excludes every accident"),
             ("accidents = 0.1\nexclude = ['crash', 'restart-alone', 'reject']", "excludes every accident"),
         ] {

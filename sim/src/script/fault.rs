@@ -56,6 +56,12 @@ pub(super) fn fault_kind(path: &str, fault_kind: &FaultKind, pickable: Pickable)
         }
         FaultKind::RestartAlone { retry: Some(retry), .. } => often("retry", *retry),
         FaultKind::ReuseAddress { after, .. } => awaited(format!("{path}.after"), *after),
+        FaultKind::CrashAtWrite { rate, down, .. } | FaultKind::CrashAtReply { rate, down, .. } => {
+            share(format!("{path}.rate"), *rate).and_then(|()| often("down", *down))
+        }
+        FaultKind::SlowDisk { write, .. } => {
+            often("write", *write).and_then(|()| awaited(format!("{path}.write"), *write))
+        }
         FaultKind::SlowCpu { service, .. } => longer("service", *service),
         FaultKind::CoarseTimers { grain, .. } => longer("grain", *grain),
         FaultKind::ClockJump { by, .. }

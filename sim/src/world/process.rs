@@ -12,6 +12,7 @@ use super::World;
 use super::riders::RIDER_TOKEN;
 use crate::events::schedule::SimEvent;
 use crate::events::ties::Cause;
+use crate::faults::Trigger;
 use crate::machine::host::HostInput;
 use crate::machine::wake::Wake;
 use crate::net::stream::StreamName;
@@ -21,8 +22,8 @@ use crate::rider::{Rider, RiderInput};
 use crate::traffic::Loss;
 use crate::watch::Observation;
 
-/// How long a name lookup or a disk write takes.
-pub(super) const LOCAL_WORK: Duration = Duration::from_millis(1);
+/// How long a name lookup takes.
+const LOOKUP_TIME: Duration = Duration::from_millis(1);
 /// The wall-clock time at the start of a run, since the Unix epoch.
 const FIRST_DAY: Duration = Duration::from_secs(1_000_000_000);
 /// Timeouts allowed per host while time does not advance. More than this counts as a hang.
@@ -230,6 +231,7 @@ impl<R: Rider> World<R> {
                 } else {
                     let now = self.now();
                     self.hosts[host].replies.insert(token, (now, result));
+                    self.aim(host, Trigger::Reply);
                 }
             }
             Output::Event(event) => self.on_event(host, event),
@@ -238,15 +240,16 @@ impl<R: Rider> World<R> {
                     Some(found) => Ok(found.iter().map(|ip| SocketAddr::new(*ip, port)).collect()),
                     None => Err(format!("lookup {name}: no such host")),
                 };
-                self.deliver_later(LOCAL_WORK, host, HostInput::Resolved { id, result });
+                self.deliver_later(LOOKUP_TIME, host, HostInput::Resolved { id, result });
             }
             Output::Persist(persist) => {
+                let time = self.begin_write(host);
                 let result = self.hosts[host].disk.write(&persist);
                 if let Persist::Keyring { id, .. }
                 | Persist::Registry { id, .. }
                 | Persist::Events { id, .. } = persist
                 {
-                    self.deliver_later(LOCAL_WORK, host, HostInput::Persisted { id, result });
+                    self.deliver_later(time, host, HostInput::Persisted { id, result });
                 }
             }
             Output::RunCheck { id, spec } => {
@@ -264,6 +267,21 @@ impl<R: Rider> World<R> {
             // The remaining outputs trace the node's decisions. They are only for watchers, which were
             // notified already.
             _ => {}
+        }
+    }
+
+    /// Applies the faults to a write of the node or the rider, and returns how long the write takes.
+    pub(super) fn begin_write(&mut self, host: HostId) -> Duration {
+        self.aim(host, Trigger::Write);
+        self.hosts[host].disk.write_time(self.schedule.now())
+    }
+
+    /// Schedules a crash if a fault is aimed at this write or reply.
+    pub(super) fn aim(&mut self, host: HostId, trigger: Trigger) {
+        let (now, machine) = (self.now(), &mut self.hosts[host]);
+        if let Some(hit) = self.faults.aim(host, machine.life, trigger, now) {
+            machine.disk.stall(now + hit.after);
+            self.step_fault_later(hit.after, hit.fault, hit.step);
         }
     }
 

@@ -6,15 +6,15 @@ use std::time::Duration;
 use tidings_core::{Command, PersistId, Time, Token};
 
 use super::World;
-use super::process::LOCAL_WORK;
 use crate::events::schedule::SimEvent;
 use crate::events::ties::Cause;
+use crate::faults::Trigger;
 use crate::machine::host::{Host, HostInput};
 use crate::machine::wake::Wake;
 use crate::net::HostId;
 use crate::net::stream::StreamName;
 use crate::rider::{Rider, RiderInput, RiderOutput};
-use crate::timeline::TimelineRecorder;
+use crate::timeline::{ActorStep, TimelineRecorder};
 
 /// This bit is set in the tokens of a rider's commands, to tell them apart from the test's commands.
 pub(super) const RIDER_TOKEN: u64 = 1 << 63;
@@ -74,11 +74,12 @@ impl<R: Rider> World<R> {
             }
             RiderOutput::Persist { token, bytes, replace } => {
                 self.digest.bytes(&bytes);
+                let time = self.begin_write(host);
                 let machine = &mut self.hosts[host];
                 machine.application.writes += 1;
                 let id = PersistId(machine.application.writes);
                 let result = machine.disk.write_rider(id, &bytes, replace);
-                self.deliver_for_rider(LOCAL_WORK, host, HostInput::RiderPersisted { id, token, result });
+                self.deliver_for_rider(time, host, HostInput::RiderPersisted { id, token, result });
             }
             RiderOutput::Stop => {
                 self.riders.intervened_at = Some(self.now());
@@ -86,6 +87,9 @@ impl<R: Rider> World<R> {
             }
             RiderOutput::Record(digest) => self.digest.word(digest.get()),
             RiderOutput::Step(step) => {
+                if matches!(step, ActorStep::Reply { .. } | ActorStep::Respond { .. }) {
+                    self.aim(host, Trigger::Reply);
+                }
                 self.record(host, |timeline, now, machine| timeline.on_step(now, host, machine, step));
             }
         }
