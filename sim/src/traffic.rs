@@ -110,6 +110,7 @@ impl<R> Carrier<'_, R> {
         }
         let datagram = DelayedDatagram { from, to, for_rider, payload };
         if let Some(condition) = net.held_by(from, to) {
+            net.note_stopped(from, to, Transport::Datagram, false);
             self.traffic.held.entry(condition).or_default().push(datagram);
             return None;
         }
@@ -239,6 +240,9 @@ impl<R> Carrier<'_, R> {
         let is_refused = if is_open { net.is_firewalled(from, to) } else { net.rejects };
         let rejects = is_refused && self.hosts[from].blocked == 0;
         let passes = is_open && net.held_by(from, to).is_none() && self.hosts[from].blocked == 0;
+        if rejects || !passes {
+            self.traffic.net.note_stopped(from, to, Transport::Stream, is_dialing);
+        }
         let end = &mut found.ends[side];
         if rejects && is_dialing {
             end.unsent.clear();

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use tidings_core::{Command, QueryParams};
+use tidings_core::{Command, QueryParams, Token};
 
 use crate::faults::Pick;
 use crate::net::HostId;
@@ -228,6 +228,8 @@ struct Job {
     /// The number of the job's RNG stream.
     stream: u64,
     done: u32,
+    /// The commands that the job has issued.
+    commands: Vec<(HostId, Token)>,
 }
 
 /// All jobs of a run, indexed by job number.
@@ -249,7 +251,7 @@ impl Jobs {
         let taken: Vec<u64> = self.0.iter().map(|other| other.stream).collect();
         let usual = || streams::own(streams::usual(&work.what, work.at), &taken);
         let stream = work.stream.unwrap_or_else(usual);
-        self.0.push(Job { work, stream, done: 0 });
+        self.0.push(Job { work, stream, done: 0, commands: Vec::new() });
         taken.len()
     }
 
@@ -263,6 +265,15 @@ impl Jobs {
         self.0[number].stream
     }
 
+    pub(crate) fn note_command(&mut self, number: usize, command: (HostId, Token)) {
+        self.0[number].commands.push(command);
+    }
+
+    /// The commands of each job.
+    pub(crate) fn commands(&self) -> impl Iterator<Item = &[(HostId, Token)]> {
+        self.0.iter().map(|job| &*job.commands)
+    }
+
     /// Cancels all pending work.
     pub(crate) fn end(&mut self) {
         for job in &mut self.0 {
@@ -272,7 +283,7 @@ impl Jobs {
 
     /// Counts and returns a job's next repetition, or returns `None` if the job is finished.
     pub(crate) fn next(&mut self, number: usize, seed: u64) -> Option<Occurrence> {
-        let Job { work, stream, done } = &mut self.0[number];
+        let Job { work, stream, done, .. } = &mut self.0[number];
         if *done >= work.times {
             return None;
         }

@@ -12,7 +12,7 @@ use super::liveness::is_fault_free;
 use super::scene::Scene;
 use crate::net::HostId;
 use crate::rider::Rider;
-use crate::watch::{Observation, Violation};
+use crate::watch::{Observation, Violation, exercised};
 use crate::world::World;
 
 const NAME: &str = "M15 conflict";
@@ -49,6 +49,7 @@ impl Conflicts {
             if let Some(bound) = bounds::replacement(config, world.hosts().len()) {
                 self.replacement_due.insert(name.clone(), world.now() + bound);
             }
+            exercised!(cx, M15);
             return at_most_one(world, cx, &name);
         }
         let name = take_due(&mut self.replacement_due, world.now())?;

@@ -6,7 +6,7 @@ use tidings_core::{Node, Time};
 
 use crate::machine::host::Host;
 use crate::net::HostId;
-use crate::watch::Violation;
+use crate::watch::{Exercised, Violation};
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct CheckContext<'a> {
@@ -16,6 +16,7 @@ pub(super) struct CheckContext<'a> {
     /// The host's name. This is a `&String` because few events need it and dereferencing it costs a cache miss.
     pub(super) name: &'a String,
     pub(super) host: HostId,
+    pub(super) exercised: &'a Exercised,
 }
 
 impl CheckContext<'_> {

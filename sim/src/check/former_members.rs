@@ -37,6 +37,9 @@ fn wait<R: Rider>(
         let nodes = living.iter().filter_map(|host| cluster.host(*host).node());
         let nodes: Vec<&Node> = nodes.filter(|node| takes_part(node.config())).collect();
         let found = nodes.iter().skip(1).find_map(|node| Some((node, compare(nodes[0], node)?)));
+        if nodes.len() > 1 && nodes[0].stats().failed + nodes[0].stats().left > 0 {
+            cluster.exercised.add(invariant);
+        }
         let Some((other, (about, difference))) = found else { return Ok(()) };
         let limits = nodes.iter().map(|node| bounds::anti_entropy(node.config(), living.len(), nodes.len()));
         let Some(limit) = limits.collect::<Option<Vec<_>>>().and_then(|all| all.into_iter().max()) else {

@@ -13,7 +13,7 @@ use super::bounds;
 use crate::machine::host::Host;
 use crate::net::HostId;
 use crate::rider::Rider;
-use crate::watch::{Observation, Violation};
+use crate::watch::{Observation, Violation, exercised};
 use crate::world::World;
 
 /// A member in one host's view.
@@ -253,6 +253,7 @@ impl Liveness {
     fn check_detected<R: Rider>(&self, world: &World<R>, made: Time) -> Option<Violation> {
         let runs = |name: &str| world.hosts().iter().any(|host| host.name() == name && host.node().is_some());
         for (of, since) in self.ended.iter().filter(|(_, since)| **since <= made) {
+            exercised!(world, L1);
             let stopped = world.host(*of);
             let holds = |(at, machine): &(HostId, &Host<R>)| {
                 let held = machine.member(stopped.name());
@@ -280,6 +281,9 @@ impl Liveness {
         at: HostId,
         member: &Arc<str>,
     ) -> Option<Violation> {
+        if world.hosts().iter().any(|host| *host.name() == **member && host.node().is_some()) {
+            exercised!(world, L4);
+        }
         let since = self.doubted.get(&(at, member.clone()))?;
         if *since != made {
             return None;
@@ -296,6 +300,7 @@ impl Liveness {
     }
 
     fn healed<R: Rider>(&self, world: &World<R>, made: Time) -> Option<Violation> {
+        exercised!(world, L3);
         let old = self.doubted.iter().filter(|(_, since)| **since <= made);
         let (at, member) = old
             .map(|(held, _)| held)
@@ -319,6 +324,7 @@ impl Liveness {
         if !self.was_there(machine, newcomer, made) {
             return None;
         }
+        exercised!(world, L9);
         let missing = known.iter().map(|view| self.missing(world, made, newcomer, view));
         // The newcomer only needs to have joined through one of the contacts.
         let (at, of) = missing.reduce(|best, next| best.and(next))??;

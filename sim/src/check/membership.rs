@@ -15,7 +15,7 @@ use super::suspicion::Suspicion;
 use super::transition::{Transitions, is_live};
 use crate::machine::host::Host;
 use crate::rider::Rider;
-use crate::watch::Violation;
+use crate::watch::{Violation, exercised};
 use crate::world::describe_tags;
 
 /// What members have published about themselves.
@@ -159,6 +159,7 @@ impl Membership {
         if scene.tainted.concern(member) {
             return None;
         }
+        exercised!(scene.cx, M2);
         let issued = self.issued(scene, member, incarnation);
         if incarnation <= issued {
             return None;
@@ -191,6 +192,7 @@ impl Membership {
         let id = scene.names.id(name);
         if name == cx.name {
             self.published(scene.names, &world.hosts()[cx.host]);
+            exercised!(cx, M6);
             if !seen.leaving && new.state() != State::Alive {
                 return cx.violation(
                     "M6 self is alive",
@@ -248,6 +250,7 @@ impl Membership {
         if held.is_some_and(|held| held.identity().meta == *meta) {
             return None;
         }
+        exercised!(scene.cx, S7);
         // A member that takes over a free name has its own incarnations.
         let held = held.filter(|held| held.addr() == new.addr());
         let (risen, to) = (held.map_or(0, |held| held.incarnation().saturating_add(1)), new.incarnation());
@@ -315,6 +318,7 @@ pub(super) fn on_event(
     event: &Event,
 ) -> Option<Violation> {
     let Event::Members(member_event) = event else { return None };
+    exercised!(cx, M16);
     for member in &member_event.members {
         let name = member.name();
         let id = names.id(name);
@@ -367,6 +371,7 @@ pub(super) fn on_trace<R>(
     seen.transitions.on_decision(cx, host, names, &trace.decision);
     match &trace.decision {
         Decision::State { member, before, after, .. } => {
+            exercised!(cx, M3);
             seen.live += usize::from(is_live(*after));
             seen.live -= usize::from(before.is_some_and(is_live));
             if let (Some(State::Left), State::Suspect | State::Dead) = (before, after) {
@@ -391,6 +396,7 @@ pub(super) fn on_trace<R>(
             }
             let doubt = seen.suspicions.remove(&names.id(member));
             if let (Some(doubt), State::Dead, Cause::Timer) = (doubt, after, &trace.cause) {
+                exercised!(cx, M7);
                 return doubt.on_timeout(cx, host, member);
             }
             None
@@ -404,6 +410,7 @@ pub(super) fn on_trace<R>(
         Decision::Suspicion { member, from, confirmations, remaining } => {
             let (id, from_id) = (names.id(member), names.id(from));
             if let Some(doubt) = seen.suspicions.get_mut(&id) {
+                exercised!(cx, M7);
                 return doubt.on_confirmed(cx, member, from_id, from, *confirmations, *remaining);
             }
             // The view may have changed within the step.
@@ -424,6 +431,7 @@ pub(super) fn on_trace<R>(
             None
         }
         Decision::Awareness { after, .. } => {
+            exercised!(cx, M12);
             let most = host.config().awareness.max;
             if *after < most {
                 return None;

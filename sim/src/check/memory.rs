@@ -4,7 +4,7 @@ use tidings_core::{Input, ResourceUsage};
 
 use super::context::CheckContext;
 use crate::machine::host::Host;
-use crate::watch::Violation;
+use crate::watch::{Violation, exercised};
 
 /// Checks resource usage before each input other than a datagram, if a queue may have `filled` since the last check.
 /// Queues filled by datagrams drain only as time passes, so checking at timeouts is enough.
@@ -18,6 +18,7 @@ pub(super) fn bounded<R>(
     if matches!(input, Input::Datagram { .. }) || !std::mem::take(filled) {
         return None;
     }
+    exercised!(cx, L7);
     over(cx, host.node()?.holdings())
 }
 
@@ -39,7 +40,13 @@ mod tests {
     #[test]
     fn what_is_more_than_allowed_is_found() {
         let name = &"n0".to_owned();
-        let cx = CheckContext { world_time: Time::ZERO, local: Time::ZERO, name, host: 0 };
+        let cx = CheckContext {
+            world_time: Time::ZERO,
+            local: Time::ZERO,
+            name,
+            host: 0,
+            exercised: &Default::default(),
+        };
         let holding = |held| ResourceUsage { what: "event queue", held, most: 10 };
         assert_eq!(over(cx, [holding(0), holding(10)].into_iter()), None);
         let found = over(cx, [holding(10), holding(11)].into_iter()).unwrap();

@@ -317,7 +317,7 @@ impl Checks {
         }
         let local = machine.clock().local(world.now());
         let name = &machine.config().name;
-        let cx = CheckContext { world_time: world.now(), local, name, host };
+        let cx = CheckContext { world_time: world.now(), local, name, host, exercised: &world.exercised };
         if let Observation::Output(Output::Trace(trace)) = observed
             && routine::is_probe(&trace.decision)
         {

@@ -13,7 +13,7 @@ use super::support::expiring_map::ExpiringMap;
 use crate::decode::Decoder;
 use crate::machine::host::Host;
 use crate::net::HostId;
-use crate::watch::Violation;
+use crate::watch::{Violation, exercised};
 
 const NAME: &str = "M14 nack timing";
 /// How late a timer may fire.
@@ -115,6 +115,7 @@ impl Nacks {
         if received == 0 || passed > KNOWN {
             return None;
         }
+        exercised!(cx, M14);
         if nacks > received {
             let what = format!(
                 "the node sent {nacks} nacks for probe {seq}, which is more than the number of indirect ping requests \

@@ -14,7 +14,7 @@ use super::former_members::shares_departures;
 use crate::machine::host::Host;
 use crate::net::HostId;
 use crate::rider::Rider;
-use crate::watch::{Observation, Violation};
+use crate::watch::{Observation, Violation, exercised};
 use crate::world::World;
 
 const NAME: &str = "S9 old news";
@@ -87,6 +87,7 @@ impl OldNews {
                 format!("the node revived {member} when it heard of its departure"),
             );
         }
+        exercised!(cx, S9);
         let (witnessed, seen) = (*self.witnessed.get(member)?, self.hosts.entry(cx.host).or_default());
         // A later departure or a newer intent is not old news.
         if let Some((at, _)) = seen.erased.get(member).filter(|(at, last)| witnessed <= *at && ltime <= last)

@@ -22,7 +22,7 @@ use crate::decode::{AgedUpdate, Decoder, RingContent};
 use crate::machine::host::Host;
 use crate::rider::Rider;
 use crate::util::hash::FastHasher;
-use crate::watch::Violation;
+use crate::watch::{Violation, exercised};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Packets {
@@ -68,6 +68,7 @@ impl Packets {
         let config = host.config();
         let (seen, held, buddy) = (&mut state.packets, &state.membership, state.probes.buddy.take());
         let (size, limit) = (payload.len(), config.packet.size);
+        exercised!(cx, M11);
         if size > limit {
             let what = format!("the node sent a datagram of {size} bytes; the limit is {limit}");
             return cx.violation("M11 packet bound", "", what);

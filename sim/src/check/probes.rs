@@ -12,7 +12,7 @@ use super::support::sliding_max::SlidingMax;
 use super::transition::is_live;
 use crate::machine::host::Host;
 use crate::util::hash::{FastHasher, FastMap};
-use crate::watch::Violation;
+use crate::watch::{Violation, exercised};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct HostState {
@@ -113,6 +113,7 @@ pub(super) fn on_trace<R>(
         Decision::BroadcastFinished { transmits, .. } => {
             // The limit was higher if the view has shrunk since the update was queued.
             let most = host.node()?.members().all().len().max(seen.largest);
+            exercised!(cx, M10);
             let limit = limit(host, most);
             if *transmits <= limit {
                 return None;
@@ -139,6 +140,7 @@ fn started<R>(
     const ONE: &str = "M8 one probe";
     let node = host.node()?;
     let view = node.members();
+    exercised!(cx, M8);
     if let Some((running, ..)) = &seen.running {
         return cx.violation(
             ONE,
@@ -168,6 +170,9 @@ fn started<R>(
     }
     let suspect = before == Some(State::Suspect) && after == Some(State::Suspect);
     seen.buddy = (suspect && host.config().suspicion.buddy).then(|| names.id(target));
+    if seen.buddy.is_some() {
+        exercised!(cx, M13);
+    }
     seen.running = Some((target.clone(), seq, cx.local));
     seen.is_refused = false;
     if std::mem::take(&mut seen.is_extra) {
@@ -177,6 +182,7 @@ fn started<R>(
     seen.live.put(seen.count, view.all().live());
     let (last, came) = seen.last.insert(FastHasher::of(target.as_bytes()), (seen.count, seen.came))?;
     let (gap, came) = (seen.count - last, seen.came - came);
+    exercised!(cx, M9);
     let most = seen.live.since(last);
     if (gap as usize) < 2 * most + came as usize {
         return None;
@@ -198,6 +204,7 @@ fn stretched<R>(
     least: Duration,
     base: Duration,
 ) -> Option<Violation> {
+    exercised!(cx, M12);
     let (took, most) = (cx.local.since(since), base * host.config().awareness.max.max(1));
     let late = took > most + Duration::from_millis(1) && cx.was_on_time(host, took);
     if took >= least && !late {

@@ -8,7 +8,7 @@ use tidings_core::{Event, MemberEventKind, Node, QueryParams, Refusal, Stats, Ti
 use crate::harness::cluster::Cluster;
 use crate::net::HostId;
 use crate::rider::Rider;
-use crate::watch::Violation;
+use crate::watch::{Violation, exercised};
 
 /// Once the cluster agrees, nothing may happen for this long.
 pub(crate) const SETTLE: Duration = Duration::from_secs(60);
@@ -26,6 +26,9 @@ pub(crate) fn last<R: Rider>(
     living: &[HostId],
     tainted: bool,
 ) -> Result<(), Violation> {
+    if living.len() > 1 {
+        exercised!(cluster, L2, L5, L6, L8);
+    }
     let (before, datagrams) = pause(cluster, living)?;
     let rate = datagrams as f64 / SETTLE.as_secs_f64();
     let probes = living.iter().map(|host| cluster.host(*host)).map(|host| {

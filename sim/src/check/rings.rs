@@ -16,7 +16,7 @@ use crate::decode::{AgedUpdate, RingContent};
 use crate::net::HostId;
 use crate::rider::Rider;
 use crate::util::hash::FastHasher;
-use crate::watch::Violation;
+use crate::watch::{Violation, exercised};
 use crate::world::World;
 
 /// Number of live members that an update is sent to, and the additional number that its originator sends it to.
@@ -104,6 +104,7 @@ impl Rings {
             .iter()
             .filter(|gossiped| !(gossiped.is_suspicion || gossiped.is_change && gossiped.hops == 0))
         {
+            exercised!(cx, M18);
             let copies = self.gossiped.put((cx.host, gossiped.id), cx.world_time);
             let reset_at =
                 gossiped.about.and_then(|member| self.reset_at.get_mut(&(cx.host, member)).copied());
@@ -157,6 +158,7 @@ impl Rings {
             return None;
         }
         let Scene { world, cx, .. } = *scene;
+        exercised!(cx, M19);
         let (node, name) = (world.host(cx.host).node()?, world.name_at(to));
         let held = node.members().get(&name).filter(|held| held.addr() == to);
         if held.is_some_and(|held| !held.identity().on_rings()) && !is_shared(node.members(), to) {
@@ -224,6 +226,7 @@ impl Rings {
             && first.key().0 <= world.now()
         {
             let ((_, host, id), from) = first.remove_entry();
+            exercised!(world, L10);
             let knows = |host: HostId| world.host(host).node().is_some_and(|node| node.knows_update(id));
             if !knows(host) && knows(from) && know_each_other(world, host, from) {
                 let (at, what) = (

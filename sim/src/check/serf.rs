@@ -10,7 +10,7 @@ use super::context::CheckContext;
 use super::tainted::TaintedMembers;
 use crate::digest::Digest;
 use crate::machine::host::Host;
-use crate::watch::Violation;
+use crate::watch::{Violation, exercised};
 
 /// The events and queries issued in the cluster.
 #[derive(Clone, Debug, Default)]
@@ -125,6 +125,10 @@ impl Serf {
     ) -> Option<Violation> {
         match event {
             Event::User(event) => {
+                exercised!(cx, S1, S2);
+                if !tainted.concern_serf() {
+                    exercised!(cx, S3);
+                }
                 let ltime = event.ltime.0;
                 if !seen.delivered.insert(event_key(ltime, &event.name, &event.payload)) {
                     let what =
@@ -217,6 +221,7 @@ impl Serf {
             seen.deadlines.insert(*id, cx.local + *timeout);
         }
         let (what, size) = seen.too_large.remove(&token)?;
+        exercised!(cx, S6);
         if result.is_err() {
             return None;
         }
@@ -274,6 +279,7 @@ fn old_intent<R>(cx: CheckContext<'_>, host: &Host<R>) -> Option<Violation> {
 /// S4: at most one ack and one response from each member, and none after the query ends.
 fn answered(cx: CheckContext<'_>, seen: &mut HostState, answer: &tidings_core::Answer) -> Option<Violation> {
     const NAME: &str = "S4 query";
+    exercised!(cx, S4);
     let id = answer.query;
     if seen.over.contains(&id) {
         return cx.violation(

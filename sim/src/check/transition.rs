@@ -8,7 +8,7 @@ use tidings_core::{Decision, Member, State, Status, Time};
 use super::context::CheckContext;
 use super::support::names::{ByName, NameId, Names};
 use crate::machine::host::Host;
-use crate::watch::Violation;
+use crate::watch::{Violation, exercised};
 use crate::world::describe_tags;
 
 /// A host's traced decisions since its view was last checked. One step may pass through states that no view shows.
@@ -159,6 +159,9 @@ impl Transitions {
 
     /// M5: a member that left never becomes failed, unless it came back in between.
     fn stays_left(&self, cx: CheckContext<'_>, old: &Member, new: &Member) -> Option<Violation> {
+        if old.status() == Status::Left || new.status() == Status::Left {
+            exercised!(cx, M5);
+        }
         let state = old.state() == State::Left && new.state() == State::Dead;
         let status = old.status() == Status::Left && new.status() == Status::Failed;
         if !(state || status) || self.was_back(new.name()) {
@@ -187,6 +190,9 @@ impl Transitions {
             _ => false,
         };
         let (before, after) = (old.status_ltime(), new.status_ltime());
+        if intended || after != before {
+            exercised!(cx, S5);
+        }
         if after > before || after == before && !intended {
             return None;
         }
@@ -208,6 +214,10 @@ pub(super) const fn is_live(state: State) -> bool {
 /// revives it.
 fn check_same_address(cx: CheckContext<'_>, old: &Member, new: &Member) -> Option<Violation> {
     let (name, before, after) = (new.name(), old.incarnation(), new.incarnation());
+    exercised!(cx, M1);
+    if !is_live(old.state()) {
+        exercised!(cx, M4);
+    }
     if after < before {
         return cx.violation(
             "M1 incarnation-monotone",

@@ -5,7 +5,7 @@ use tidings_core::{Decision, Incarnation, State, Trace};
 use super::context::CheckContext;
 use super::support::claim::{Claim, Update};
 use super::support::names::{ByName, Names};
-use crate::watch::Violation;
+use crate::watch::{Violation, exercised};
 
 /// The newest update that a host has sent about a member.
 #[derive(Clone, Copy, Debug)]
@@ -51,6 +51,7 @@ impl Updates {
         claim: &Claim,
     ) -> Option<Violation> {
         let Claim { member: id, incarnation, update } = *claim;
+        exercised!(cx, M10);
         let dead = matches!(update, Update::Dead);
         if let Some(known) = self.newest.get(&id)
             && (incarnation < known.incarnation || incarnation == known.incarnation && known.dead && !dead)

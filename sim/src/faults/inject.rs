@@ -109,14 +109,12 @@ impl<R> Injector<'_, R> {
             }
             FaultKind::Reject { links } => {
                 let links = links.of(self.hosts.len(), self.net, &mut self.faults.picks(self.number));
-                let firewall = self.net.impose(LinkFault::firewall(links, self.draw()));
-                self.planned().undo.push(Undo::Lift(firewall));
+                self.activate(LinkFault::firewall(links, self.draw()));
             }
             FaultKind::Lasting { kind: kind @ (LastingFault::NoTcpIn | LastingFault::NoTcpOut), members } => {
                 let links = kind.links(members.clone());
                 let links = links.of(self.hosts.len(), self.net, &mut self.faults.picks(self.number));
-                let firewall = self.net.impose(LinkFault::silent_firewall(links, self.draw()));
-                self.planned().undo.push(Undo::Lift(firewall));
+                self.activate(LinkFault::silent_firewall(links, self.draw()));
             }
             FaultKind::Lasting { kind: LastingFault::HungProbes, members } => {
                 for host in self.pick(members) {
@@ -268,7 +266,12 @@ impl<R> Injector<'_, R> {
 
     pub(super) fn impose(&mut self, links: Links, change: Change) {
         let draw = self.draw().part(PACKETS);
-        let condition = self.net.impose(LinkFault::new(links, change, draw));
+        self.activate(LinkFault::new(links, change, draw));
+    }
+
+    fn activate(&mut self, mut fault: LinkFault) {
+        fault.unfired = Some(self.number);
+        let condition = self.net.impose(fault);
         self.planned().undo.push(Undo::Lift(condition));
     }
 

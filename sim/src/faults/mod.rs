@@ -7,6 +7,7 @@ mod aimed;
 mod core;
 mod crash_point;
 mod draw;
+mod fired;
 mod forged;
 mod hostile;
 mod inject;

@@ -74,6 +74,7 @@ pub(super) struct Planned {
     /// The start and end times that a script must use to reproduce the run. `None` means as planned.
     script_times: (Option<Time>, Option<Time>),
     pub(super) over: bool,
+    pub(super) fired: bool,
     /// The hosts that the fault steps through, in order.
     pub(super) hosts: Vec<HostId>,
 }
@@ -125,6 +126,7 @@ impl Faults {
             begun: false,
             script_times: (None, None),
             over: false,
+            fired: false,
             hosts,
         });
         taken.len()

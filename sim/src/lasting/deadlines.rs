@@ -113,6 +113,7 @@ impl<'a> Deadlines<'a> {
                     let slowest = self.slowest.entry(truth.change).or_default();
                     *slowest = now.since(start).max(*slowest);
                     let (invariant, deadline, event) = truth.change.rule();
+                    world.exercised.add(invariant);
                     let deadline = deadline + setup.allowance(owner, reader);
                     if now.since(start) >= deadline && found.is_none() {
                         let answer =

@@ -24,7 +24,7 @@ use crate::harness::cluster::Cluster;
 use crate::net::{HostId, address};
 use crate::rider::Rider;
 use crate::rng::{Purpose, SeededRng};
-use crate::watch::{Observation, Violation};
+use crate::watch::{Observation, Violation, exercised};
 use crate::world::{Start, World};
 
 /// How often applications act and lookups are compared.
@@ -106,6 +106,7 @@ pub(crate) fn run<R: Rider>(
     {
         on_miss(nothing_checked(cluster.now(), change))?;
     }
+    exercised!(cluster, L19, L20);
     let Usage { most_dials, has_batches, .. } = usage.take();
     Ok(Figures { slowest, most_dials, has_batches })
 }

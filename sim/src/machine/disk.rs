@@ -144,6 +144,10 @@ impl Disk {
         self.busy_until = self.busy_until.max(until + Duration::from_nanos(1));
     }
 
+    pub(crate) const fn has_fault(&self) -> bool {
+        self.full || !self.delay.is_zero()
+    }
+
     fn has_room(&self) -> Result<(), String> {
         if self.full { Err("no space left on device".into()) } else { Ok(()) }
     }

@@ -147,6 +147,8 @@ pub struct LinkFault {
     rejects: bool,
     /// Attempts to connect over these links get no response.
     drops_dials: bool,
+    /// The number of the scheduled fault that this belongs to, until it first affects a packet.
+    pub(crate) unfired: Option<usize>,
     draw: SeededRng,
     /// Number of datagrams seen so far: from the protocol (index 0) and from applications (index 1).
     seen: [u64; 2],
@@ -173,6 +175,7 @@ impl LinkFault {
             change,
             rejects: false,
             drops_dials: false,
+            unfired: None,
             draw,
             seen: [0; 2],
             bursts,

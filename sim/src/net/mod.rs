@@ -131,6 +131,8 @@ pub struct Net {
     conditions: Vec<(ConditionId, LinkFault)>,
     /// Hosts between which no link fault applies.
     spared: BTreeSet<HostId>,
+    /// The numbers of the scheduled faults that have affected a packet.
+    pub(crate) fired: BTreeSet<usize>,
     next_condition: u64,
     seed: u64,
     /// Number of datagrams that hosts have sent so far.
@@ -157,6 +159,7 @@ impl Net {
             names: HashMap::new(),
             conditions: Vec::new(),
             spared: BTreeSet::new(),
+            fired: BTreeSet::new(),
             next_condition: 0,
             seed,
             datagrams: 0,
@@ -237,6 +240,16 @@ impl Net {
         self.conditions.iter().find(holds).map(|(id, _)| *id)
     }
 
+    /// Records which faults have kept a packet from entering a link. `is_dialing` means that it opens a stream.
+    pub(crate) fn note_stopped(&mut self, from: HostId, to: HostId, transport: Transport, is_dialing: bool) {
+        for (_, it) in self.conditions.iter_mut().filter(|(_, it)| it.unfired.is_some()) {
+            let stops_dial = is_dialing && (it.rejects(from, to) || it.drops_dials(from, to));
+            if stops_dial || it.holds(from, to) || it.blocks(from, to, transport) {
+                self.fired.extend(it.unfired.take());
+            }
+        }
+    }
+
     /// Returns whether an active link fault drops datagrams by message type, which requires decoding them.
     #[must_use]
     pub fn looks_inside(&self) -> bool {
@@ -260,7 +273,9 @@ impl Net {
             return copies;
         }
         for (_, condition) in &mut self.conditions {
+            let before = condition.unfired.map(|_| copies.clone());
             condition.apply(now, parcel, &mut copies);
+            self.fired.extend(condition.unfired.take_if(|_| before.as_ref() != Some(&copies)));
             if copies.is_empty() {
                 self.lost += u64::from(parcel.carriage == Transport::Datagram);
                 self.lost_to = condition.loses_by();

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tidings_core::registry::command::RegistryCommand;
-use tidings_core::{Command, Seeds, Time, Token};
+use tidings_core::{Command, CommandError, Seeds, Time, Token};
 
 use super::{Start, World};
 use crate::events::schedule::SimEvent;
@@ -20,7 +20,7 @@ use crate::registry::CheckLuck;
 use crate::rider::Rider;
 use crate::selector::Selector;
 use crate::watch::Observation;
-use crate::workload::{Action, LEAVE_TIME, Work};
+use crate::workload::{Action, LEAVE_TIME, Task, Work};
 
 impl Core {
     /// Returns two lists of host IDs: the hosts that this `Core` selects to recover, and all other hosts.
@@ -50,6 +50,11 @@ impl<R: Rider> World<R> {
     /// All faults, with the times and RNG streams that a script needs to reproduce them.
     pub(crate) fn faults_for_script(&self) -> impl Iterator<Item = Fault> {
         self.faults.for_script()
+    }
+
+    /// Whether each fault has had an effect, in the order in which they were scheduled.
+    pub(crate) fn faults_fired(&self) -> Vec<bool> {
+        self.faults.fired(self.net())
     }
 
     /// Iterates over the active faults, with random host selections replaced by the hosts that were chosen.
@@ -112,7 +117,11 @@ impl<R: Rider> World<R> {
         if let Some(what) = self.faults.end(number, now, &mut self.script_clock) {
             self.notify(0, &Observation::Fault { begins: false, what: &what, lasts: None });
             self.record(0, |timeline, now, _| timeline.on_fault(now, false, &what));
-            self.inject_fault(number, |injector| injector.undo_all());
+            self.inject_fault(number, |injector| {
+                // A process may have started during the fault.
+                injector.note_fired();
+                injector.undo_all();
+            });
         }
     }
 
@@ -131,6 +140,7 @@ impl<R: Rider> World<R> {
         let (faults, hosts, net) = (&mut self.faults, &mut self.hosts, &mut self.traffic.net);
         let mut injector = Injector { faults, number, now, hosts, net, effects: Vec::new() };
         act(&mut injector);
+        injector.note_fired();
         for effect in injector.effects {
             self.apply(number, effect);
         }
@@ -139,7 +149,7 @@ impl<R: Rider> World<R> {
     fn apply(&mut self, fault: usize, effect: Effect) {
         match effect {
             Effect::Stop { host, powered } => self.stop(host, powered),
-            Effect::Leave(host) => self.perform_action(Action::Leave(host)),
+            Effect::Leave(host) => _ = self.perform_action(Action::Leave(host)),
             Effect::Join { host, contacts } => _ = self.join(host, &contacts),
             Effect::Command(host, command) => _ = self.command(host, command),
             Effect::Input(host, input) => self.deliver(host, input),
@@ -239,6 +249,21 @@ impl<R: Rider> World<R> {
         self.jobs.all()
     }
 
+    /// For each job, whether any of its commands has succeeded, or else the first error, if there was a reply.
+    pub(crate) fn work_results(&self) -> Vec<Result<(), Option<CommandError>>> {
+        let result = |(work, commands): (&Work, &[(HostId, Token)])| {
+            // A duplicate has done its job even if the cluster rejects it.
+            let has_doubled = matches!(work.what, Task::Double { .. }) && !commands.is_empty();
+            let mut replies = commands.iter().filter_map(|(host, token)| self.reply(*host, *token));
+            if has_doubled || replies.clone().any(Result::is_ok) {
+                Ok(())
+            } else {
+                Err(replies.find_map(|it| it.clone().err()))
+            }
+        };
+        self.works().zip(self.jobs.commands()).map(result).collect()
+    }
+
     /// Cancels the application tasks that are still scheduled (see [`plan_work`](Self::plan_work)). Also turns off the
     /// random health probe failures and hangs set with [`set_check_luck`](Self::set_check_luck).
     pub fn end_work(&mut self) {
@@ -251,7 +276,9 @@ impl<R: Rider> World<R> {
         let Some(occurrence) = self.jobs.next(number, self.seed) else { return };
         let selector = self.selector();
         for action in occurrence.what.actions(occurrence.repetition, &selector, occurrence.draw) {
-            self.perform_action(action);
+            if let Some(command) = self.perform_action(action) {
+                self.jobs.note_command(number, command);
+            }
         }
         if let Some(every) = occurrence.again {
             self.work_at(self.now() + every, number);
@@ -262,26 +289,26 @@ impl<R: Rider> World<R> {
         Selector { now: self.now(), hosts: &self.hosts, net: &self.traffic.net }
     }
 
-    fn perform_action(&mut self, action: Action) {
+    /// Returns the host and the token of the command whose reply shows whether the action succeeded.
+    fn perform_action(&mut self, action: Action) -> Option<(HostId, Token)> {
         match action {
-            Action::Command(host, command) => drop(self.command(host, command)),
+            Action::Command(host, command) => Some((host, self.command(host, command))),
             Action::Leave(host) => {
-                self.command(host, Command::Leave);
+                let token = self.command(host, Command::Leave);
                 self.deliver_later(LEAVE_TIME, host, HostInput::Stop);
+                Some((host, token))
             }
-            Action::Start(host, via) => {
-                if self.hosts[host].node.is_none() {
-                    let registered = !self.hosts[host].disk.registrations().is_empty();
-                    self.start(host, if registered { Start::Restored } else { Start::Fresh });
-                    self.join(host, &via);
-                }
-            }
+            Action::Start(host, via) => self.hosts[host].node.is_none().then(|| {
+                let registered = !self.hosts[host].disk.registrations().is_empty();
+                self.start(host, if registered { Start::Restored } else { Start::Fresh });
+                (host, self.join(host, &via))
+            }),
             Action::Double(host, via) => {
                 let mut config = self.hosts[host].config().clone();
                 config.advertise = address(self.hosts.len());
                 let double = self.add_machine(Arc::new(config), Machine::default());
                 self.start(double, Start::Fresh);
-                self.join(double, &via);
+                Some((double, self.join(double, &via)))
             }
         }
     }

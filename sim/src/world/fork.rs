@@ -31,6 +31,7 @@ impl<R: Rider + Clone> World<R> {
             tally: self.tally,
             tokens: self.tokens,
             wakes_at_once: self.wakes_at_once,
+            exercised: self.exercised.clone(),
             riders: self.riders,
             script_clock: self.script_clock,
             timeline: self.timeline.clone(),

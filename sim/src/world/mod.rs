@@ -35,7 +35,7 @@ use crate::rider::{Rider, RiderInput};
 use crate::rng::{Purpose, SeededRng};
 use crate::timeline::TimelineRecorder;
 use crate::traffic::{Carrier, Traffic};
-use crate::watch::{Observation, Violation};
+use crate::watch::{Exercised, Observation, Violation};
 use crate::workload::Jobs;
 
 /// Counts how much a simulation has processed so far. Returned by [`World::tally`].
@@ -73,6 +73,7 @@ pub struct World<R: Rider = ()> {
     tokens: u64,
     /// Timeouts handled since time last advanced.
     wakes_at_once: u64,
+    pub(crate) exercised: Exercised,
     pub(crate) riders: RiderActivity,
     pub(crate) script_clock: ScriptClock,
     /// `None` unless the hosts run actors.
@@ -114,6 +115,7 @@ impl<R: Rider> World<R> {
             tally: Tally::default(),
             tokens: 0,
             wakes_at_once: 0,
+            exercised: Exercised::default(),
             riders: RiderActivity::default(),
             script_clock: ScriptClock::default(),
             timeline: R::HAS_TIMELINE.then(|| Box::new(TimelineRecorder::new(seed))),

@@ -272,6 +272,9 @@ impl<R: Rider> World<R> {
 
     /// Applies the faults to a write of the node or the rider, and returns how long the write takes.
     pub(super) fn begin_write(&mut self, host: HostId) -> Duration {
+        if self.hosts[host].disk.has_fault() {
+            self.faults.note_write(host);
+        }
         self.aim(host, Trigger::Write);
         self.hosts[host].disk.write_time(self.schedule.now())
     }

@@ -9,7 +9,7 @@ use crate::check::context::CheckContext;
 use crate::faults::{FaultKind, Pick};
 use crate::net::HostId;
 use crate::rider::Rider;
-use crate::watch::{Observation, Violation};
+use crate::watch::{Observation, Violation, exercised};
 use crate::world::World;
 
 /// Number of probe intervals that a port test may take in addition to one push/pull interval.
@@ -40,6 +40,9 @@ impl Firewalls {
                     [host] if self.must_know_firewall(world, host) => Some((host, world.now())),
                     _ => None,
                 };
+                if self.paused.is_some() {
+                    exercised!(cx, M21);
+                }
             }
             Observation::Fault { begins: false, what: FaultKind::Freeze { .. }, .. } => {}
             Observation::Fault { .. } | Observation::Started | Observation::Stopped => self.paused = None,

@@ -8,7 +8,7 @@ use tidings_core::{Command, Event, Input, Node, Output, StreamAction, StreamEven
 use crate::check::context::CheckContext;
 use crate::net::HostId;
 use crate::rider::Rider;
-use crate::watch::{Observation, Violation};
+use crate::watch::{Observation, Violation, exercised};
 use crate::world::World;
 
 #[derive(Clone, Debug, Default)]
@@ -58,6 +58,9 @@ impl OldEvents {
                 self.follow_new_node(world, cx.host, observed);
             }
             _ => {}
+        }
+        if !self.floors.is_empty() {
+            exercised!(cx, S8);
         }
         let Observation::Output(Output::Event(Event::User(event))) = observed else { return None };
         let floor = self.floors.get(&cx.host).filter(|floor| event.ltime.0 < **floor)?;

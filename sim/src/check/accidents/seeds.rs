@@ -9,7 +9,7 @@ use crate::check::context::CheckContext;
 use crate::check::liveness::{are_compatible, is_fault_free};
 use crate::net::HostId;
 use crate::rider::Rider;
-use crate::watch::{Observation, Violation};
+use crate::watch::{Observation, Violation, exercised};
 use crate::world::World;
 
 /// A restarted process must know a member within this time of first being probed.
@@ -80,6 +80,7 @@ impl RestartedSeeds {
         let arrives = from.member(target).is_some_and(|member| member.addr() == to.addr());
         let is_healthy = is_fault_free(world, to.config()) && !from.is_hampered() && !to.is_hampered();
         if arrives && is_healthy && are_compatible(from.config(), to.config()) {
+            exercised!(world, L11);
             self.due.entry(host).or_insert(world.now() + REJOIN_TIME);
         }
     }
@@ -118,6 +119,7 @@ impl Searches {
                 let search = self.0.get_mut(&cx.host)?;
                 search.pause = Some((cx.local, round.next));
                 let (took, interval) = (cx.local.since(search.began), search.seeds.interval);
+                exercised!(cx, L12);
                 let is_early = u128::from(round.retries) * interval.as_nanos() > took.as_nanos();
                 is_early.then(|| {
                     format!(

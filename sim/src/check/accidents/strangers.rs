@@ -11,7 +11,7 @@ use crate::check::context::CheckContext;
 use crate::faults::{FaultKind, is_stranger};
 use crate::net::HostId;
 use crate::rider::Rider;
-use crate::watch::{Observation, Violation};
+use crate::watch::{Observation, Violation, exercised};
 use crate::world::World;
 
 /// How long after the command a join may still reach an address.
@@ -36,6 +36,9 @@ impl Strangers {
         cx: CheckContext<'_>,
         observed: &Observation<'_>,
     ) -> Option<Violation> {
+        if !self.apart.is_empty() {
+            exercised!(cx, M20);
+        }
         match observed {
             Observation::Started if is_stranger(world.host(cx.host)) => {
                 self.apart.insert(cx.name.clone(), cx.host);

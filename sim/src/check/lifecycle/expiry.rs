@@ -8,7 +8,7 @@ use tidings_core::{Command, Decision, Input, Output, Time};
 
 use crate::check::context::CheckContext;
 use crate::rider::Rider;
-use crate::watch::{Observation, Violation};
+use crate::watch::{Observation, Violation, exercised};
 use crate::world::World;
 
 const INVARIANT: &str = "R14 property TTL";
@@ -50,6 +50,7 @@ impl Expiry {
                 }
                 let (host, id) = (world.host(cx.host), (cx.name.clone(), key.id.to_string()));
                 if let Some(ttl) = host.node()?.registry().get(key).and_then(Record::ttl) {
+                    exercised!(cx, R14);
                     let (entry, end) = (self.ttls.entry(id).or_default(), cx.world_time + ttl);
                     *entry = Ttl { kept_until: end, gone_by: end.max(entry.gone_by) };
                 } else if digest.is_none() && !host.had_wrong_clock_since(Time::ZERO) {

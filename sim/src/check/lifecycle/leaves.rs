@@ -12,7 +12,7 @@ use crate::check::liveness::is_fault_free;
 use crate::check::registry::of;
 use crate::net::HostId;
 use crate::rider::Rider;
-use crate::watch::{Observation, Violation};
+use crate::watch::{Observation, Violation, exercised};
 use crate::world::World;
 
 #[derive(Clone, Debug, Default)]
@@ -113,6 +113,9 @@ impl Leaves {
         let is_write =
             |it: &&Record| *it.key().owner == **cx.name && it.service().is_some() && it.ttl().is_none();
         let is_lost = |record: &&Record| others.iter().all(|peer| peer.get(record.key()) != Some(record));
+        if own.records().iter().any(|it| is_write(&it)) {
+            exercised!(cx, R12);
+        }
         let lost = own.records().iter().filter(is_write).find(is_lost)?;
         cx.violation(
             "R12 leave keeps writes",
@@ -124,6 +127,7 @@ impl Leaves {
     fn overdue<R: Rider>(&mut self, world: &World<R>, cx: CheckContext<'_>) -> Option<Violation> {
         let name = self.by_name.iter().find(|(_, leave)| leave.due <= cx.world_time)?.0.clone();
         let leave = self.by_name.remove(&name).filter(|leave| leave.is_undisturbed)?;
+        exercised!(cx, L14);
         let mut accusers = leave.accusers.iter().map(|host| world.host(*host));
         let host =
             accusers.find(|host| host.member(&name).is_some_and(|it| it.status() == Status::Failed))?;

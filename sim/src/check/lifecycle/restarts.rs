@@ -9,7 +9,7 @@ use super::has_namesake;
 use crate::check::context::CheckContext;
 use crate::net::HostId;
 use crate::rider::Rider;
-use crate::watch::{Observation, Violation};
+use crate::watch::{Observation, Violation, exercised};
 use crate::world::World;
 
 /// For each observer and restarted host, the generations reported since the restart.
@@ -64,6 +64,7 @@ impl Restarts {
                 let (reported, generation) = (self.0.remove(&(cx.host, host))?, head.stamp().generation);
                 let (name, count) =
                     (world.host(host).name(), reported.iter().filter(|it| **it == generation).count());
+                exercised!(cx, R13);
                 if count != 1 {
                     let what = format!(
                         "{name} has restarted in generation {generation}, which was reported {count} times"

@@ -15,7 +15,7 @@ use super::issued::{key_of, of};
 use crate::check::context::CheckContext;
 use crate::net::HostId;
 use crate::util::hash::FastMap;
-use crate::watch::Violation;
+use crate::watch::{Violation, exercised};
 
 /// The history of every instance at its owner.
 #[derive(Clone, Debug, Default)]
@@ -179,6 +179,10 @@ impl AnswerScene<'_> {
         }
         let mut healthy =
             self.published.since(record)?.iter().filter(|it| it.health.is_some_and(|it| it <= *health));
+        exercised!(self.cx, R15, R17);
+        if failure.is_some() {
+            exercised!(self.cx, R16);
+        }
         let (invariant, why) = if healthy.clone().any(|it| it.record.body() == record.body()) {
             // The recovery may belong to an update that is still on its way.
             let failure = failure.filter(|failure| healthy.all(|it| it.newest < *failure))?;
@@ -248,7 +252,13 @@ mod tests {
     /// The ID of the violated invariant, given the records of the owner and of a reader after each of their steps.
     fn violated(owner: &[&[u64]], reader: &[&[u64]]) -> Option<String> {
         let members = Cluster::lan(2).registry().start().host(0).node().unwrap().view();
-        let cx = CheckContext { world_time: Time::ZERO, local: Time::ZERO, name: &"n1".to_owned(), host: 1 };
+        let cx = CheckContext {
+            world_time: Time::ZERO,
+            local: Time::ZERO,
+            name: &"n1".to_owned(),
+            host: 1,
+            exercised: &Default::default(),
+        };
         let (mut published, mut answers, mut catalog) =
             (Published::default(), Answers::default(), Catalog::new(1));
         published.started(cx, view(&[]));

@@ -9,7 +9,7 @@ use super::issued::of;
 use crate::check::context::CheckContext;
 use crate::net::HostId;
 use crate::rider::Rider;
-use crate::watch::Violation;
+use crate::watch::{Violation, exercised};
 use crate::world::World;
 
 #[derive(Clone, Debug, Default)]
@@ -67,6 +67,7 @@ impl Duplicates {
                     .is_none_or(|member| member.addr() != addr && member.status() == Status::Alive)
         });
         self.0.iter().find_map(|it| {
+            exercised!(cx, R10);
             let (name, view) = (world.host(it.host).name(), node.registry());
             let mut records =
                 view.records().iter().filter(|record| name != cx.name && *record.key().owner == *name);

@@ -40,7 +40,7 @@ use self::writes::Writes;
 use crate::check::context::CheckContext;
 use crate::machine::host::Host;
 use crate::rider::Rider;
-use crate::watch::{Observation, Violation};
+use crate::watch::{Observation, Violation, exercised};
 use crate::world::World;
 
 /// An owner counts in milliseconds, and each restart moves its simulated wall clock by one more.
@@ -336,6 +336,7 @@ impl HostState {
             return found;
         }
         if let Some((token, command)) = self.last_command.take() {
+            exercised!(cx, R7);
             let found = readers::own_write(cx, &self.view, &command);
             if found.is_some() {
                 return found;

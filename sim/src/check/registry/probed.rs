@@ -9,7 +9,7 @@ use tidings_core::registry::command::RegistryCommand;
 use tidings_core::{CheckId, Node, Time};
 
 use crate::check::context::CheckContext;
-use crate::watch::Violation;
+use crate::watch::{Violation, exercised};
 
 const STALE: &str = "R9 no stale health";
 const FAILURES_MIN: u32 = 3;
@@ -49,6 +49,9 @@ impl ProbedChecks {
             Some(cx.local + Duration::from_millis(1000 + 10 * node.checks().count() as u64));
         let check =
             node.checks().find(|it| it.status != Health::Critical && self.checks.contains_key(&it.spec.id));
+        if !self.checks.is_empty() {
+            exercised!(cx, R9);
+        }
         let check = check.filter(|_| downtime > DOWNTIME_MAX)?;
         let (id, status) = (&check.spec.id, check.status);
         cx.violation(
@@ -99,6 +102,7 @@ impl ProbedChecks {
     /// R8: this check has removed its instance.
     pub(super) fn on_removal(&mut self, cx: CheckContext<'_>, check: &str) -> Option<Violation> {
         let History { since, unsuccessful, has_passed, .. } = self.checks.remove(check)?;
+        exercised!(cx, R8);
         let age = cx.local.since(since);
         let when = if unsuccessful < FAILURES_MIN {
             format!("after only {unsuccessful} failed probes")

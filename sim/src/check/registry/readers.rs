@@ -14,7 +14,7 @@ use super::answers::{AnswerScene, Answers};
 use super::issued::{key_of, of};
 use super::records::RecordScene;
 use crate::check::context::CheckContext;
-use crate::watch::Violation;
+use crate::watch::{Violation, exercised};
 
 const READS: &str = "R7 reads see own writes";
 
@@ -73,6 +73,9 @@ impl Readers {
     ) -> Option<Violation> {
         let status = |of: &str| node.members().get(of).map_or(Status::None, tidings_core::Member::status);
         let wrong = |invariant: &str, what: String| cx.violation(invariant, name, what);
+        if matches!(status(name), Status::Failed | Status::Left) {
+            exercised!(cx, R6);
+        }
         let Some(shown) = self.catalog.node(name) else {
             // A member that has not left must be shown.
             let hidden = matches!(status(name), Status::None | Status::Left);

@@ -10,7 +10,7 @@ use tidings_core::{Node, Status};
 use super::issued::{Issued, of};
 use crate::check::context::CheckContext;
 use crate::util::hash::FastMap;
-use crate::watch::Violation;
+use crate::watch::{Violation, exercised};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct RecordHistory {
@@ -75,11 +75,17 @@ impl RecordHistory {
     fn on_stored(&self, scene: &RecordScene<'_>, old: Option<&Record>, new: &Record) -> Option<Violation> {
         let (cx, owner) = (scene.cx, &new.key().owner);
         let wrong = |invariant: &str, what: String| cx.violation(invariant, owner, what);
+        if !scene.tainted {
+            exercised!(cx, R1);
+        }
         if !scene.tainted && !scene.issued.has(new) && scene.issued.original_of(new).is_none() {
             return wrong(
                 "R1 owner writes",
                 format!("the node stored a record that the record's owner never wrote: {}", of(new)),
             );
+        }
+        if old.is_some() {
+            exercised!(cx, R2);
         }
         let drops_output = |old: &Record| {
             scene.issued.original_of(new) == Some(old.stamp()) && scene.issued.capacity.is_full(scene.node)
@@ -134,6 +140,7 @@ impl RecordHistory {
             return None;
         }
         if scene.issued.deleted_since(old.key(), old.stamp()) || scene.issued.published.is_outdated(old) {
+            exercised!(scene.cx, R5);
             self.deleted.entry(owner.clone()).or_default().insert(old.key().clone(), old.stamp());
             return None;
         }

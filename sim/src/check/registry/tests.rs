@@ -46,7 +46,13 @@ fn record(seed: u64, key: Key, (generation, version): (u64, u64), port: i64) -> 
 
 fn cx(name: &'static str, host: usize) -> CheckContext<'static> {
     let name = Box::leak(Box::new(name.to_owned()));
-    CheckContext { world_time: Time::ZERO, local: Time::ZERO, name, host }
+    CheckContext {
+        world_time: Time::ZERO,
+        local: Time::ZERO,
+        name,
+        host,
+        exercised: Box::leak(Box::default()),
+    }
 }
 
 /// The records of n0, fed to the checker one change at a time.

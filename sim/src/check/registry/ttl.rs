@@ -10,7 +10,7 @@ use tidings_core::registry::record::Record;
 use tidings_core::{Node, Time};
 
 use crate::check::context::CheckContext;
-use crate::watch::Violation;
+use crate::watch::{Violation, exercised};
 
 /// The start of the output of an expired TTL check.
 const EXPIRED: &str = "TTL expired";
@@ -102,6 +102,7 @@ impl Ttls {
             return None;
         }
         let ttl = self.checks.get(&new.key().id)?;
+        exercised!(cx, R3);
         (last < ttl.ends() && !ttl.restored).then(|| {
             let what = format!(
                 "check {} of service {} expired at {last}, only {:?} after it was last refreshed, although its TTL is \
@@ -120,6 +121,7 @@ impl Ttls {
         while let Some((ends, id)) = self.due.first().filter(|(ends, _)| *ends <= last).cloned() {
             self.due.pop_first();
             let Some(check) = node.check(&id) else { continue };
+            exercised!(cx, R4);
             if check.status != Health::Critical {
                 let what = format!(
                     "check {id} is still {} at {last}, but it should be critical because its TTL expired at \

@@ -1,10 +1,13 @@
 //! Observations of a run, and violations of invariants.
 
+mod exercised;
+
 use std::fmt;
 use std::time::Duration;
 
 use tidings_core::{Input, Output, Time};
 
+pub(crate) use self::exercised::{Exercised, exercised};
 use crate::faults::FaultKind;
 use crate::net::{HostId, LostTo};
 
