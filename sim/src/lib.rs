@@ -309,6 +309,7 @@ pub mod cli;
 mod decode;
 mod digest;
 mod events;
+mod expect;
 pub mod explain;
 pub mod faults;
 pub mod federation;
@@ -364,7 +365,7 @@ pub use crate::rider::{Rider, RiderInput, RiderOutput, RiderStream};
 #[allow(deprecated)]
 pub use crate::rng::Draw;
 pub use crate::rng::{Purpose, SeededRng};
-pub use crate::script::Script;
+pub use crate::script::{Scenario, Script};
 pub use crate::timeline::Timeline;
 #[doc(hidden)]
 pub use crate::util::speed;

@@ -9,12 +9,12 @@ use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 
 use super::federation::{self, AnyScript};
-use super::{Failure, Printer, describe, is_printed, junit, pages, print_line, run_again, write};
+use super::{Failure, Printer, describe, is_printed, junit, pages, print_line, run_again, warn, write};
 use crate::federation::Figures;
 use crate::paper::pool::map_parallel;
-use crate::run::{Outcome, run};
-use crate::script::Script;
-use crate::statistics::{self, Statistics};
+use crate::run::{Outcome, Run, Summary};
+use crate::script::Scenario;
+use crate::statistics::Statistics;
 
 #[derive(Debug, Args)]
 pub(super) struct Check {
@@ -35,6 +35,9 @@ pub(super) struct Check {
     /// Run each seed twice and check that both runs are identical.
     #[arg(long)]
     twice: bool,
+    /// Exit with status 1 if a part of the script tests nothing in any seed, such as a fault that never fires.
+    #[arg(long)]
+    strict: bool,
     /// Write the outcomes as JSON to this file (`-` for stdout).
     #[arg(long)]
     json: Option<PathBuf>,
@@ -62,7 +65,7 @@ impl Check {
     pub(super) fn run(&self) -> Result<(), Failure> {
         let script = AnyScript::read(&self.script)?;
         match &script {
-            AnyScript::Cluster(script) => pages::enlarge(script.members),
+            AnyScript::Cluster(scenario) => pages::enlarge(scenario.script.members),
             AnyScript::Federation(_) if self.stats.is_some() => {
                 return Err(federation::unsupported(&self.script).into());
             }
@@ -73,8 +76,8 @@ impl Check {
         }
         let printer = Printer::creating(self.json.iter().chain(&self.junit).chain(&self.stats))?;
         let wall = Instant::now();
-        let (outcomes, statistics) = self.run_all(&script, wall, printer);
-        self.report(&outcomes)?;
+        let (outcomes, statistics, warnings) = self.run_all(&script, wall, printer);
+        self.report(&outcomes, &warnings)?;
         self.report_statistics(&statistics)?;
         let violations = outcomes.iter().filter(|outcome| outcome.violation.is_some()).count();
         let events: u64 = outcomes.iter().map(|outcome| outcome.events).sum();
@@ -94,15 +97,25 @@ impl Check {
             virtual_time.as_secs_f64() / seconds,
             events as f64 / seconds / 1e6,
         ));
-        if violations == 0 { Ok(()) } else { Err(Failure::Found) }
+        if violations == 0 { warn(&warnings, self.strict) } else { Err(Failure::Found) }
     }
 
-    /// Runs the seeds in parallel. A run depends only on its seed, not on the thread that picks it up.
-    fn run_all(&self, script: &AnyScript, wall: Instant, printer: Printer) -> (Vec<Outcome>, Statistics) {
+    /// Runs the seeds in parallel. A run depends only on its seed, not on the thread that picks it up. Also returns
+    /// the warnings, unless a violation has cut a run short.
+    fn run_all(
+        &self,
+        script: &AnyScript,
+        wall: Instant,
+        printer: Printer,
+    ) -> (Vec<Outcome>, Statistics, Vec<String>) {
         let (from, to) = self.seeds;
         let stop = AtomicBool::new(false);
         let statistics = Mutex::new(Statistics::default());
         let figures = Mutex::new(Figures::default());
+        let summary = Mutex::new(match script {
+            AnyScript::Cluster(scenario) => Some(Summary::new(scenario)),
+            AnyScript::Federation(_) => None,
+        });
         let bar = ProgressBar::new(to - from);
         if let Ok(style) =
             ProgressStyle::with_template("{elapsed} [{bar:40}] {pos}/{len} seeds, {eta} remaining {msg}")
@@ -114,7 +127,10 @@ impl Check {
         let outcomes = map_parallel(from..to, self.jobs.into(), may_start, |seed| {
             let (violation, outcome) = match script {
                 AnyScript::Cluster(script) => {
-                    let outcome = self.run_seed(script, seed, &statistics);
+                    let Run { outcome, coverage, .. } = self.run_seed(script, seed, &statistics);
+                    if let Some(summary) = &mut *summary.lock().unwrap_or_else(PoisonError::into_inner) {
+                        summary.add(&coverage);
+                    }
                     (describe(&self.script, &outcome), outcome)
                 }
                 AnyScript::Federation(script) => {
@@ -131,24 +147,35 @@ impl Check {
             outcome
         });
         bar.finish_and_clear();
-        if let AnyScript::Federation(_) = script {
-            printer.print_line(figures.into_inner().unwrap_or_else(PoisonError::into_inner));
+        let has_passed = outcomes.iter().all(|outcome| outcome.violation.is_none());
+        let mut warnings = Vec::new();
+        if let AnyScript::Federation(script) = script {
+            let figures = figures.into_inner().unwrap_or_else(PoisonError::into_inner);
+            warnings = federation::warnings(script, &figures);
+            printer.print_line(figures);
         }
-        (outcomes, statistics.into_inner().unwrap_or_else(PoisonError::into_inner))
+        if let Some(summary) = summary.into_inner().unwrap_or_else(PoisonError::into_inner) {
+            warnings = summary.warnings();
+            if has_passed || self.collect {
+                Printer::STDERR.print_line(summary);
+            }
+        }
+        warnings.retain(|_| has_passed);
+        (outcomes, statistics.into_inner().unwrap_or_else(PoisonError::into_inner), warnings)
     }
 
-    fn run_seed(&self, script: &Script, seed: u64, statistics: &Mutex<Statistics>) -> Outcome {
-        let mut outcome = if self.stats.is_some() {
-            let (outcome, recording) = statistics::run_recorded(script, seed);
-            statistics.lock().unwrap_or_else(PoisonError::into_inner).add(&outcome, &recording);
-            outcome
+    fn run_seed(&self, scenario: &Scenario, seed: u64, statistics: &Mutex<Statistics>) -> Run {
+        let mut run = if self.stats.is_some() {
+            let (run, recording) = crate::report::record(scenario, seed);
+            statistics.lock().unwrap_or_else(PoisonError::into_inner).add(&run.outcome, &recording);
+            run
         } else {
-            run(script, seed)
+            scenario.run_explained(seed, |plan| plan, |_| {}, |_| {})
         };
-        if self.twice && outcome.violation.is_none() {
-            run_again(script, &mut outcome);
+        if self.twice && run.outcome.violation.is_none() {
+            run_again(scenario, &mut run);
         }
-        outcome
+        run
     }
 
     fn report_statistics(&self, statistics: &Statistics) -> Result<(), String> {
@@ -161,13 +188,20 @@ impl Check {
         write(path, &json.map_err(|error| error.to_string())?)
     }
 
-    fn report(&self, outcomes: &[Outcome]) -> Result<(), String> {
+    fn report(&self, outcomes: &[Outcome], warnings: &[String]) -> Result<(), String> {
         if let Some(path) = &self.json {
             let records: Vec<_> = outcomes.iter().map(Outcome::record).collect();
             write(path, &serde_json::to_string_pretty(&records).map_err(|error| error.to_string())?)?;
         }
         match &self.junit {
-            Some(path) => write(path, &junit::write(&self.script.display().to_string(), outcomes)),
+            Some(path) => write(
+                path,
+                &junit::write(
+                    &self.script.display().to_string(),
+                    outcomes,
+                    if self.strict { warnings } else { &[] },
+                ),
+            ),
             None => Ok(()),
         }
     }

@@ -6,7 +6,7 @@ use clap::Args;
 use indicatif::ProgressBar;
 
 use super::{Failure, Printer, read, write};
-use crate::compare::{Comparison, measure};
+use crate::compare::{Comparison, figures};
 use crate::paper::pool::map_parallel;
 
 /// Compare two scripts or configurations by running both with the same seeds.
@@ -38,7 +38,10 @@ impl Compare {
         let (from, to) = self.seeds;
         let bar = ProgressBar::new(to - from);
         let run = |seed| {
-            let measured = [0, 1].map(|side| measure(&scripts[side], seed));
+            let measured = [0, 1].map(|side| {
+                let (run, recording) = crate::report::record(&scripts[side], seed);
+                figures(&recording, &run.outcome)
+            });
             bar.inc(1);
             (seed, measured)
         };

@@ -35,7 +35,10 @@ impl Explain {
     pub(super) fn run(&self) -> Result<(), Failure> {
         let script = read(&self.script)?;
         let at = Time::ZERO + self.at;
-        let why = crate::explain::explain(&script, self.seed, at, &self.member, &self.about)?;
+        let why =
+            crate::explain::explain_scenario(&script, self.seed, at, (&self.member, &self.about), |plan| {
+                plan
+            })?;
         print_line(why.to_string().trim_end());
         Ok(())
     }

@@ -3,15 +3,16 @@
 use std::fs;
 use std::path::Path;
 
-use super::{DIFFERENT, Failure, Files, Printer, compare_digests, quoted, write};
-use crate::federation::{self, FederationScript, Figures};
+use super::{Checking, DIFFERENT, Failure, Files, Printer, compare_digests, quoted, warn, write};
+use crate::federation::{self, FederationScript, Figure, Figures};
 use crate::run::Outcome;
-use crate::script::{Script, text_of};
+use crate::script::federation::WanFaultKind;
+use crate::script::{Scenario, text_of};
 use crate::util::files::unreadable;
 
 /// A single-cluster or multi-datacenter script.
 pub(super) enum AnyScript {
-    Cluster(Box<Script>),
+    Cluster(Box<Scenario>),
     Federation(FederationScript),
 }
 
@@ -21,7 +22,7 @@ impl AnyScript {
             if FederationScript::is_one(&text) {
                 FederationScript::parse(&text).map(AnyScript::Federation)
             } else {
-                Script::parse(&text).map(|script| AnyScript::Cluster(Box::new(script)))
+                Scenario::parse(&text).map(|script| AnyScript::Cluster(Box::new(script)))
             }
         };
         let bytes = fs::read(path).map_err(unreadable(path))?;
@@ -46,6 +47,28 @@ pub(super) fn run_seed(script: &FederationScript, seed: u64, twice: bool) -> (Ou
     (outcome, figures)
 }
 
+/// The parts of a script that have tested nothing. The table of figures shows what was tested.
+pub(super) fn warnings(script: &FederationScript, figures: &Figures) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for (number, fault) in (1..).zip(&script.fault) {
+        if fault.at >= script.time || matches!(fault.what, WanFaultKind::Loss { rate: 0.0, .. }) {
+            warnings.push(format!("fault {number} never fired: it starts at `time`, or has a rate of 0"));
+        }
+    }
+    let remote = [
+        Figure::FirstQuestion,
+        Figure::FirstWithGatewaysDown,
+        Figure::QuestionWithLoss,
+        Figure::OtherKey,
+        Figure::Disputed,
+    ];
+    if remote.into_iter().all(|figure| figures.samples(figure).is_empty()) {
+        warnings
+            .push("no query to another datacenter was checked; raise `time`, or shorten the faults".into());
+    }
+    warnings
+}
+
 /// Describes a violation, and how to reproduce it.
 pub(super) fn describe(path: &Path, outcome: &Outcome) -> Option<String> {
     let (found, seed) = (outcome.violation.as_ref()?, outcome.seed);
@@ -66,14 +89,14 @@ pub(super) fn run_one(
     path: &Path,
     script: &FederationScript,
     seed: u64,
-    twice: bool,
+    checking: Checking,
     files: &Files,
 ) -> Result<(), Failure> {
     if files.report.is_some() || files.csv.is_some() {
         return Err(unsupported(path).into());
     }
     let printer = Printer::creating(files.json.iter())?;
-    let (outcome, figures) = run_seed(script, seed, twice);
+    let (outcome, figures) = run_seed(script, seed, checking.twice);
     if let Some(json) = &files.json {
         write(json, &serde_json::to_string_pretty(&outcome.record()).map_err(|error| error.to_string())?)?;
     }
@@ -83,5 +106,9 @@ pub(super) fn run_one(
         outcome.speed()
     ));
     printer.print_line(describe(path, &outcome).unwrap_or_else(|| "no violation".into()));
-    if outcome.violation.is_some() { Err(Failure::Found) } else { Ok(()) }
+    if outcome.violation.is_some() {
+        Err(Failure::Found)
+    } else {
+        warn(&warnings(script, &figures), checking.strict)
+    }
 }

@@ -5,9 +5,9 @@ use std::fmt::Write as _;
 use crate::run::Outcome;
 use crate::util::xml::escape;
 
-/// The outcomes as a test suite named after the script.
-pub(super) fn write(suite: &str, outcomes: &[Outcome]) -> String {
-    let failures = outcomes.iter().filter(|outcome| outcome.violation.is_some()).count();
+/// The outcomes as a test suite named after the script. Each error of `--strict` is one more failed test case.
+pub(super) fn write(suite: &str, outcomes: &[Outcome], errors: &[String]) -> String {
+    let failures = outcomes.iter().filter(|outcome| outcome.violation.is_some()).count() + errors.len();
     let time: f64 = outcomes.iter().map(|outcome| outcome.wall_time.as_secs_f64()).sum();
     let mut xml = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n");
     // Writing to a string cannot fail.
@@ -15,7 +15,7 @@ pub(super) fn write(suite: &str, outcomes: &[Outcome]) -> String {
         xml,
         "<testsuite name=\"{}\" tests=\"{}\" failures=\"{failures}\" time=\"{time:.3}\">",
         attribute(suite),
-        outcomes.len()
+        outcomes.len() + errors.len()
     );
     let build = crate::build::id();
     let _ = writeln!(xml, "  <properties><property name=\"build\" value=\"{build}\"/></properties>");
@@ -32,6 +32,13 @@ pub(super) fn write(suite: &str, outcomes: &[Outcome]) -> String {
                 escape(&outcome.packets.join("\n"))
             ),
         };
+    }
+    for (number, error) in (1..).zip(errors) {
+        let _ = writeln!(
+            xml,
+            "  <testcase name=\"strict {number}\"><failure type=\"strict\" message=\"{}\"/></testcase>",
+            attribute(error)
+        );
     }
     xml.push_str("</testsuite>\n");
     xml

@@ -29,9 +29,9 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use self::federation::AnyScript;
 use crate::report::Report;
-use crate::run::{Outcome, run};
-use crate::script::Script;
-use crate::shrink::shrink_watched;
+use crate::run::{Outcome, Run, Summary};
+use crate::script::Scenario;
+use crate::shrink::shrink_scenario;
 use crate::util::files::unwritable;
 
 /// Deterministic simulator for Tidings clusters. Runs the real protocol code on thousands of simulated hosts. The same
@@ -56,8 +56,11 @@ enum Action {
         /// Run the script twice and check that both runs are identical.
         #[arg(long)]
         twice: bool,
+        /// Exit with status 1 if a part of the script tests nothing, such as a fault that never fires.
+        #[arg(long)]
+        strict: bool,
         /// Stop at this virtual time (for example, `12.5s`) and print each member's view of the cluster.
-        #[arg(long, value_parser = crate::span::parse, conflicts_with_all = ["twice", "json", "report", "csv"])]
+        #[arg(long, value_parser = crate::span::parse, conflicts_with_all = ["twice", "strict", "json", "report", "csv"])]
         stop_at: Option<Duration>,
         /// Write the outcome as JSON to this file (`-` for stdout).
         #[arg(long)]
@@ -69,7 +72,7 @@ enum Action {
         #[arg(long)]
         csv: Option<PathBuf>,
     },
-    /// Run a script with many seeds and report invariant violations.
+    /// Run a script with many seeds, report violations, and summarize what was tested.
     Check(check::Check),
     /// Print a script with its `[random]` section replaced by the faults and workloads that a seed generates.
     #[command(alias = "record")]
@@ -91,7 +94,7 @@ enum Action {
     /// Measure how fast the simulator is.
     Bench(bench::Bench),
     Registry(registry::Registry),
-    /// Reduce a failing script to the smallest one that still violates the same invariant, and print it.
+    /// Reduce a failing script to the smallest one that still fails for the same reason, and print it.
     Shrink {
         /// Path to the script (TOML).
         script: PathBuf,
@@ -132,9 +135,9 @@ pub fn main() -> ExitCode {
     };
     let done = match line.command {
         Action::Run { script, seed, stop_at: Some(at), .. } => stop::stop(&script, seed, at),
-        Action::Run { script, seed, twice, json, report, csv, .. } => {
+        Action::Run { script, seed, twice, strict, json, report, csv, .. } => {
             let files = Files { json, report, csv };
-            run_one(&script, seed, twice, &files)
+            run_one(&script, seed, Checking { twice, strict }, &files)
         }
         Action::Check(check) => check.run(),
         Action::Expand { script, seed } => {
@@ -168,7 +171,7 @@ fn seed(text: &str) -> Result<u64, String> {
     text.parse().map_err(|_| format!("must be an integer from 0 to {}", u64::MAX))
 }
 
-fn read(path: &Path) -> Result<Script, String> {
+fn read(path: &Path) -> Result<Scenario, String> {
     match AnyScript::read(path)? {
         AnyScript::Cluster(script) => Ok(*script),
         AnyScript::Federation(_) => Err(federation::unsupported(path)),
@@ -188,6 +191,9 @@ struct Printer {
 }
 
 impl Printer {
+    /// For summaries and warnings, which would disturb programs that parse the standard output.
+    const STDERR: Printer = Printer { aside: true };
+
     /// A printer for a command with these output files, which must be distinct.
     fn beside<'f>(files: impl IntoIterator<Item = &'f PathBuf>) -> Result<Printer, String> {
         let (printed, mut written): (Vec<_>, Vec<_>) = files.into_iter().partition(|path| is_printed(path));
@@ -241,6 +247,15 @@ fn describe(script: &Path, outcome: &Outcome) -> Option<String> {
     let found = outcome.violation.as_ref()?;
     let (script, seed) = (quoted(script), outcome.seed);
     let mut text = format!("violation: {}\n  seed     {seed}", found.invariant);
+    if found.invariant == crate::expect::INVARIANT {
+        return Some(format!(
+            "{text}\n  at       {} of virtual time\n  what     {script}, {}\n  build    {}\n  \
+             replay   tidings-sim run {script} --seed {seed} --report run.html\n  shrink   tidings-sim shrink {script} --seed {seed}",
+            found.at,
+            found.what.replace('\n', "\n           "),
+            crate::build::id(),
+        ));
+    }
     // Non-determinism concerns the entire run; the trace shows where the runs diverge.
     let (run, trace, packets) = if found.invariant == DIFFERENT {
         (" --twice", format!("--diff {script}"), String::new())
@@ -265,9 +280,10 @@ fn describe(script: &Path, outcome: &Outcome) -> Option<String> {
 const DIFFERENT: &str = "M17 determinism";
 
 /// Runs the seed again, and records a violation if the digests differ.
-fn run_again(script: &Script, outcome: &mut Outcome) {
-    let again = run(script, outcome.seed);
-    compare_digests(outcome, &again);
+fn run_again(scenario: &Scenario, run: &mut Run) {
+    let again = scenario.run(run.outcome.seed);
+    compare_digests(&mut run.outcome, &again);
+    run.coverage.invariants.add(DIFFERENT);
 }
 
 fn compare_digests(outcome: &mut Outcome, again: &Outcome) {
@@ -314,33 +330,48 @@ impl Files {
     }
 
     /// Runs a script. Records it only if a report is requested.
-    fn run(&self, path: &Path, script: &Script, seed: u64) -> Result<Outcome, String> {
+    fn run(&self, path: &Path, scenario: &Scenario, seed: u64) -> Result<Run, String> {
         if self.report.is_none() && self.csv.is_none() {
-            return Ok(run(script, seed));
+            return Ok(scenario.run_explained(seed, |plan| plan, |_| {}, |_| {}));
         }
-        let (report, outcome) = Report::run(script, seed, &path.display().to_string());
+        let (report, run) = Report::of(scenario, seed, &path.display().to_string());
         if let Some(file) = &self.report {
             write(file, &report.html())?;
         }
         if let Some(directory) = &self.csv {
             report.write_csv(directory)?;
         }
-        Ok(outcome)
+        Ok(run)
     }
 }
 
-fn run_one(path: &Path, seed: u64, twice: bool, files: &Files) -> Result<(), Failure> {
-    let script = match AnyScript::read(path)? {
+/// The flags that add checks to a run.
+#[derive(Clone, Copy)]
+struct Checking {
+    twice: bool,
+    strict: bool,
+}
+
+/// Prints warnings, and fails if there are any and `strict` is set.
+fn warn(warnings: &[String], strict: bool) -> Result<(), Failure> {
+    let label = if strict { "error (--strict)" } else { "warning" };
+    warnings.iter().for_each(|warning| Printer::STDERR.print_line(format_args!("{label}: {warning}")));
+    if strict && !warnings.is_empty() { Err(Failure::Found) } else { Ok(()) }
+}
+
+fn run_one(path: &Path, seed: u64, checking: Checking, files: &Files) -> Result<(), Failure> {
+    let scenario = match AnyScript::read(path)? {
         AnyScript::Cluster(script) => script,
-        AnyScript::Federation(script) => return federation::run_one(path, &script, seed, twice, files),
+        AnyScript::Federation(script) => return federation::run_one(path, &script, seed, checking, files),
     };
-    pages::enlarge(script.members);
+    pages::enlarge(scenario.script.members);
     files.check()?;
     let printer = Printer::beside(files.json.iter().chain(&files.report))?;
-    let mut outcome = files.run(path, &script, seed)?;
-    if twice && outcome.violation.is_none() {
-        run_again(&script, &mut outcome);
+    let mut run = files.run(path, &scenario, seed)?;
+    if checking.twice && run.outcome.violation.is_none() {
+        run_again(&scenario, &mut run);
     }
+    let Run { outcome, coverage, .. } = run;
     if let Some(json) = &files.json {
         let text = serde_json::to_string_pretty(&outcome.record()).map_err(|error| error.to_string())?;
         write(json, &text)?;
@@ -352,11 +383,14 @@ fn run_one(path: &Path, seed: u64, twice: bool, files: &Files) -> Result<(), Fai
             Err(Failure::Found)
         }
         None => {
+            let mut summary = Summary::new(&scenario);
+            summary.add(&coverage);
+            Printer::STDERR.print_line(&summary);
             printer.print_line(format_args!(
                 "no violation; {} datagrams, {} bytes",
                 outcome.datagrams, outcome.bytes
             ));
-            Ok(())
+            warn(&summary.warnings(), checking.strict)
         }
     }
 }
@@ -367,9 +401,9 @@ fn shrink(path: &Path, seed: u64, runs: u32) -> Result<(), Failure> {
     if let Ok(style) = ProgressStyle::with_template("{elapsed} {spinner} {pos} {msg}") {
         bar.set_style(style);
     }
-    let found = shrink_watched(&script, seed, runs, |_| bar.inc(1));
+    let found = shrink_scenario(&script, seed, runs, || bar.inc(1));
     bar.finish_and_clear();
-    let Some(found) = found else {
+    let Some((smaller, found)) = found else {
         return Err(
             format!("nothing to shrink: {} violates no invariant with seed {seed}", path.display()).into()
         );
@@ -380,7 +414,7 @@ fn shrink(path: &Path, seed: u64, runs: u32) -> Result<(), Failure> {
         "; shrinking stopped at the --runs limit, so a higher limit may give a smaller script"
     };
     eprintln!("the reduced script still violates {} (tried {} runs){more}", found.invariant, found.runs);
-    print_line(format_args!("# seed {seed}: {}\n{}", found.invariant, found.script.to_text().trim_end()));
+    print_line(format_args!("# seed {seed}: {}\n{}", found.invariant, smaller.to_text().trim_end()));
     Ok(())
 }
 

@@ -7,7 +7,6 @@ use tidings_core::Time;
 
 use super::{Failure, print_line, read};
 use crate::harness::cluster::Cluster;
-use crate::run::stop_at;
 
 /// Maximum number of differences listed. The rest are only counted.
 const LISTED_MAX: usize = 40;
@@ -15,7 +14,7 @@ const LISTED_MAX: usize = 40;
 /// Prints the cluster's state at a given time. Fails if a violation occurred by then.
 pub(super) fn stop(path: &Path, seed: u64, at: Duration) -> Result<(), Failure> {
     let script = read(path)?;
-    let (cluster, violation) = stop_at(&script, seed, Time::ZERO + at);
+    let (cluster, violation) = script.stop_at(seed, Time::ZERO + at);
     let end = match &violation {
         Some(found) => format!("a violation ended the run: {found}"),
         None if cluster.now() < Time::ZERO + at => "the run ended before the requested time".into(),

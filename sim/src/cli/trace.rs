@@ -69,7 +69,7 @@ impl TraceArgs {
             return self.compare(filter);
         }
         let (script, json) = (read(&self.script)?, self.json);
-        self.check_members(script.expand(self.seed).members)?;
+        self.check_members(script.expand(self.seed).script.members)?;
         let mut out = std::io::BufWriter::new(std::io::stdout().lock());
         trace(&script, self.seed, &filter, move |line| {
             let text = if json { to_json(&line) } else { line.to_string() };

@@ -28,8 +28,7 @@ use tidings_core::{State, Time};
 use crate::harness::plan::Plan;
 use crate::net::HostId;
 use crate::rider::Rider;
-use crate::run::run_prepared;
-use crate::script::Script;
+use crate::script::{Scenario, Script};
 use crate::watch::{Observation, Violation};
 use crate::world::World;
 use record::{Change, ChangeKind, MemberHistory};
@@ -100,6 +99,16 @@ pub fn explain_with<R: Rider>(
     about: &str,
     prepare: impl FnOnce(Plan) -> Plan<R>,
 ) -> Result<Explanation, String> {
+    explain_scenario(&Scenario::of(script), seed, at, (member, about), prepare)
+}
+
+pub(crate) fn explain_scenario<R: Rider>(
+    scenario: &Scenario,
+    seed: u64,
+    at: Time,
+    (member, about): (&str, &str),
+    prepare: impl FnOnce(Plan) -> Plan<R>,
+) -> Result<Explanation, String> {
     if member == about {
         return Err(format!("{member} always considers itself alive; choose two different members"));
     }
@@ -107,8 +116,7 @@ pub fn explain_with<R: Rider>(
     let watching = history.clone();
     let mut end = Time::ZERO;
     // The outcome is ignored: the run stops after `at`, so it never reaches a later violation.
-    let _ = run_prepared(
-        script,
+    let _ = scenario.run_once(
         seed,
         prepare,
         |cluster| {

@@ -42,7 +42,7 @@ impl Pick {
         }
     }
 
-    fn parse(text: &str) -> Option<Pick> {
+    pub(crate) fn parse(text: &str) -> Option<Pick> {
         if text == "all" {
             return Some(Self::All);
         }

@@ -1,7 +1,9 @@
 //! A running cluster, with the API for tests.
 
 use std::any::Any;
+use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,6 +11,7 @@ use bytes::Bytes;
 use tidings_core::{Command, Config, QueryParams, Time, Token};
 
 use super::action_log::ActionLog;
+use crate::expect::Monitor;
 use crate::faults::{Fault, FaultKind, LinkPick, Pick, RestartMode, Shape};
 use crate::net::HostId;
 use crate::rider::Rider;
@@ -50,6 +53,8 @@ pub struct Cluster<R: Rider = ()> {
     pub(crate) end: Option<Time>,
     /// The test's calls to actors, if it records them. Their type depends on the actor.
     pub(crate) calls: Option<Box<dyn Any>>,
+    /// Checks a scenario's expectations. It is also one of the world's watchers.
+    pub(crate) monitor: Option<Rc<RefCell<Monitor>>>,
 }
 
 /// A named check of the cluster, which returns a description of any violation.
@@ -102,6 +107,7 @@ impl<R: Rider> Cluster<R> {
             action_log: ActionLog::default(),
             end: None,
             calls: None,
+            monitor: None,
         }
     }
 
@@ -124,6 +130,27 @@ impl<R: Rider> Cluster<R> {
     pub fn try_run(&mut self, time: Duration) -> Result<(), Violation> {
         let requested = self.now() + time;
         let until = self.end.map_or(requested, |end| end.min(requested));
+        loop {
+            let next = self.monitor.as_ref().and_then(|monitor| monitor.borrow().next_time());
+            let stop = next.map_or(until, |next| next.min(until));
+            self.advance(stop);
+            if let Some(monitor) = self.monitor.as_ref().filter(|_| self.world.violations().is_empty())
+                && let Err(violation) = monitor.borrow_mut().poll(&self.world)
+            {
+                self.world.report(violation);
+            }
+            if stop == until || !self.violations().is_empty() {
+                break;
+            }
+        }
+        match self.violations().first() {
+            Some(violation) => Err(violation.clone()),
+            None if until < requested => Err(Violation::end(until)),
+            None => Ok(()),
+        }
+    }
+
+    fn advance(&mut self, until: Time) {
         if self.invariants.is_empty() {
             self.world.run_until(until);
         } else {
@@ -135,11 +162,6 @@ impl<R: Rider> Cluster<R> {
                 }
             }
             self.world.pass(until);
-        }
-        match self.violations().first() {
-            Some(violation) => Err(violation.clone()),
-            None if until < requested => Err(Violation::end(until)),
-            None => Ok(()),
         }
     }
 
@@ -420,8 +442,9 @@ impl<R: Rider + Clone> Cluster<R> {
             holds: self.holds.clone(),
             action_log: self.action_log.clone(),
             end: self.end,
-            // A cluster with actors cannot be forked.
+            // A cluster with actors or expectations cannot be forked.
             calls: None,
+            monitor: None,
         }
     }
 }

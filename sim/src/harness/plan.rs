@@ -53,7 +53,7 @@ impl Cluster<()> {
 }
 
 impl Plan<()> {
-    fn new(configs: Vec<Config>) -> Self {
+    pub(crate) fn new(configs: Vec<Config>) -> Self {
         Plan {
             configs,
             seed: 1,

@@ -210,7 +210,7 @@ fn test_command() -> String {
 }
 
 /// Whether the environment selects a single seed, to reproduce a failure.
-pub(super) fn is_replay() -> bool {
+pub(crate) fn is_replay() -> bool {
     std::env::var_os(SEED).is_some()
 }
 

@@ -216,6 +216,8 @@ pub struct Host<R = ()> {
     /// Without power, the machine does not even refuse connections.
     pub(crate) powered: bool,
     pub(crate) application: Application,
+    /// The last process, by its `life`, that `restart-alone` has started.
+    pub(crate) lone_life: Option<u32>,
 }
 
 impl<R> Host<R> {
@@ -255,6 +257,7 @@ impl<R> Host<R> {
             eased: None,
             clock_wrong_until: None,
             powered: true,
+            lone_life: None,
         }
     }
 
@@ -342,6 +345,11 @@ impl<R> Host<R> {
     #[must_use]
     pub fn had_wrong_clock_since(&self, time: Time) -> bool {
         self.clock_wrong_until.is_some_and(|until| until >= time)
+    }
+
+    /// Whether the current process has no address to join, and waits for others to find it.
+    pub(crate) fn has_restarted_alone(&self) -> bool {
+        self.lone_life == Some(self.life)
     }
 
     /// The size of the fields that every event reads, which come first.

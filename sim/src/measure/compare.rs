@@ -41,7 +41,7 @@ pub fn measure(script: &Script, seed: u64) -> Figures {
     figures(&recording, &outcome)
 }
 
-fn figures(recording: &Recording, outcome: &Outcome) -> Figures {
+pub(crate) fn figures(recording: &Recording, outcome: &Outcome) -> Figures {
     let (datagrams, bytes, member_seconds) = recording.totals();
     let each = |sum: f64| (member_seconds > 0.0).then_some(sum / member_seconds);
     let events = recording.items.iter().filter(|item| item.news == News::Event);

@@ -76,7 +76,7 @@ pub struct FailureEvent {
 
 /// Tracks what is needed to classify failure events.
 #[derive(Debug, Default)]
-pub(super) struct AlarmClassifier {
+pub(crate) struct AlarmClassifier {
     /// When each host's last probe began.
     probing: Vec<Time>,
     /// Start time of the probe that first accused each host at each incarnation.
@@ -88,11 +88,11 @@ pub(super) struct AlarmClassifier {
 }
 
 impl AlarmClassifier {
-    pub(super) fn on_start(&mut self, now: Time, host: HostId) {
+    pub(crate) fn on_start(&mut self, now: Time, host: HostId) {
         *entry(&mut self.began, host) = Some(now);
     }
 
-    pub(super) fn on_decision<R: Rider>(
+    pub(crate) fn on_decision<R: Rider>(
         &mut self,
         world: &World<R>,
         names: &Names,
@@ -135,7 +135,7 @@ impl AlarmClassifier {
     }
 
     /// Classifies a failure event at `by`, and returns the start of the probe behind it.
-    pub(super) fn classify<R: Rider>(
+    pub(crate) fn classify<R: Rider>(
         &self,
         world: &World<R>,
         names: &Names,
@@ -167,7 +167,7 @@ impl AlarmClassifier {
 }
 
 /// Whether datagrams between two hosts are blocked or held in either direction.
-pub(super) fn apart<R: Rider>(world: &World<R>, a: HostId, b: HostId) -> bool {
+pub(crate) fn apart<R: Rider>(world: &World<R>, a: HostId, b: HostId) -> bool {
     let net = world.net();
     !net.is_calm()
         && [(a, b), (b, a)].iter().any(|(from, to)| {

@@ -31,7 +31,7 @@
 //! assert!(first.is_some_and(|time| time < Duration::from_secs(3)));
 //! ```
 
-mod alarm;
+pub(crate) mod alarm;
 mod charts;
 mod copies;
 mod csv;
@@ -55,6 +55,7 @@ pub use alarm::{Alarm, FailureEvent};
 pub use copies::Copies;
 pub use detect::Crash;
 pub use estimate::Estimate;
+pub(crate) use recorder::record;
 pub use recorder::{FaultSpan, Recorder, Recording, run_recorded};
 pub use sample::Sample;
 pub use spread::{Curve, Item, News, SHARES};
@@ -63,8 +64,8 @@ pub use strip::{Held, Row, Share, Truth};
 use crate::digest::Digest;
 use crate::harness::cluster::Cluster;
 use crate::rider::Rider;
-use crate::run::Outcome;
-use crate::script::Script;
+use crate::run::{Outcome, Run};
+use crate::script::{Scenario, Script};
 use crate::util::files::unwritable;
 use crate::watch::Violation;
 
@@ -97,9 +98,15 @@ impl Report {
     /// name is used only in the shell [`command`](Self::command) that reproduces the run.
     #[must_use]
     pub fn run(script: &Script, seed: u64, path: &str) -> (Report, Outcome) {
-        let (outcome, recording) = run_recorded(script, seed);
+        let (report, run) = Report::of(&Scenario::of(script), seed, path);
+        (report, run.outcome)
+    }
+
+    pub(crate) fn of(scenario: &Scenario, seed: u64, path: &str) -> (Report, Run) {
+        let (run, recording) = record(scenario, seed);
+        let outcome = &run.outcome;
         let report = Report {
-            name: script.name.clone(),
+            name: scenario.script.name.clone(),
             seed,
             command: format!("tidings-sim run {path} --seed {seed}"),
             violation: outcome.violation.clone(),
@@ -109,7 +116,7 @@ impl Report {
             speed: outcome.speed().to_string(),
             recording,
         };
-        (report, outcome)
+        (report, run)
     }
 
     /// Returns the report's title.

@@ -16,8 +16,8 @@ use super::strip::{Row, Strip};
 use crate::harness::cluster::Cluster;
 use crate::net::HostId;
 use crate::rider::Rider;
-use crate::run::{Outcome, run_watched};
-use crate::script::Script;
+use crate::run::{Outcome, Run};
+use crate::script::{Scenario, Script};
 use crate::timeline::Timeline;
 use crate::watch::Observation;
 use crate::world::World;
@@ -25,15 +25,20 @@ use crate::world::World;
 /// Runs a script with a seed. Returns the outcome, and measurements such as traffic and failure detection times.
 #[must_use]
 pub fn run_recorded(script: &Script, seed: u64) -> (Outcome, Recording) {
+    let (run, recording) = record(&Scenario::of(script), seed);
+    (run.outcome, recording)
+}
+
+pub(crate) fn record(scenario: &Scenario, seed: u64) -> (Run, Recording) {
     let recorder = Recorder::new();
     let mut recording = None;
-    let outcome = run_watched(
-        script,
+    let run = scenario.run_explained(
         seed,
+        |plan| plan,
         |cluster| recorder.attach(cluster),
         |cluster| recording = Some(recorder.finish(cluster)),
     );
-    (outcome, recording.expect("every run ends"))
+    (run, recording.expect("every run ends"))
 }
 
 /// Observes a cluster to produce a report. The cluster behaves exactly the same with and without a recorder.

@@ -3,14 +3,17 @@
 mod demand;
 mod edit;
 mod exclude;
+mod expect;
 mod fault;
 pub(crate) mod federation;
 mod lasting;
 mod random;
 mod read;
 mod refused;
+mod scenario;
 mod settings;
 mod start;
+mod tuning;
 mod valid;
 mod written;
 
@@ -20,6 +23,7 @@ use serde::{Deserialize, Serialize};
 
 #[cfg(feature = "cli")]
 pub(crate) use self::read::text_of;
+pub use self::scenario::Scenario;
 pub use self::settings::Settings;
 use crate::faults::{Core, Fault, Group, Pick};
 use crate::net::Latency;
@@ -28,7 +32,7 @@ use crate::streams;
 use crate::util::defaults::{is_default, is_yes, yes};
 use crate::workload::{Task, Work};
 
-/// The description of a simulation: the cluster's members, faults and workload.
+/// The description of a simulation: the cluster's members, faults and workload. [`Scenario`] adds expectations.
 ///
 /// ```
 /// use tidings_sim::Script;

@@ -7,18 +7,23 @@ use toml::de::{DeTable, DeValue};
 
 use super::Script;
 use super::refused::Refused;
+use super::scenario::{KEYS, Scenario, deserialize};
 
 impl Script {
     /// Parses and validates a script.
     ///
     /// # Errors
     /// If the script is invalid, returns a message with the line number, the offending TOML key and its allowed values.
+    /// A script with `expect`, `profile` or `timings` is an error too, because only a [`Scenario`] can hold them.
     pub fn parse(text: &str) -> Result<Script, String> {
-        let text = &normalized(text);
-        let mut script: Script = toml::from_str(text).map_err(|error| unread(text, &error))?;
-        script.validate().map_err(|refused| refused.describe(text))?;
-        script.number_streams();
-        Ok(script)
+        let (scenario, text) = (Scenario::parse(text)?, &normalized(text));
+        let has = |key: &&str| DeTable::parse(text).is_ok_and(|root| root.get_ref().contains_key(*key));
+        match KEYS.into_iter().find(has) {
+            Some(key) => {
+                Err(Refused::new(key, "a `Script` cannot hold this; use `Scenario::parse`").describe(text))
+            }
+            None => Ok(scenario.script),
+        }
     }
 }
 
@@ -71,7 +76,8 @@ const NUMBERS: [(&str, i128, i128); 4] = [
 ];
 
 /// The parser's messages for common mistakes, each with a more helpful one.
-const SLIPS: [(&str, &str); 4] = [
+const SLIPS: [(&str, &str); 5] = [
+    ("`net`, `fault`, `work`", "`net`, `fault`, `work`, `expect`, `profile`, `timings`"),
     (
         "invalid type: map, expected a sequence",
         "this section can be repeated, so its header needs double brackets: `[[...]]`",
@@ -119,7 +125,7 @@ fn out_of_range(text: &str, error: &toml::de::Error) -> Option<Refused> {
     // The key may allow a narrower range than its type. Validating the nearest representable number reveals that range.
     let nearest =
         format!("{}{}{}", &text[..location.start], number.clamp(least, most), &text[location.end..]);
-    let script: Option<Script> = toml::from_str(&nearest).ok();
+    let script = deserialize(&nearest).ok().map(|(script, _)| script);
     let refused = script.and_then(|script| script.validate().err()).filter(|refused| refused.path == path);
     let range =
         if most > i128::from(u32::MAX) { "at least 0".into() } else { format!("in the range 0 to {most}") };

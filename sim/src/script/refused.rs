@@ -35,7 +35,10 @@ impl Refused {
         }
         let value = location.clone().and_then(|span| text.get(span)).and_then(|value| value.lines().next());
         let line = line(text, location.map(|span| span.start));
-        format!("{line}{key} = {}: {why}", value.unwrap_or_default())
+        match value.unwrap_or_default() {
+            header if header.trim_matches(['[', ']']) == key => format!("{line}{header}: {why}"),
+            value => format!("{line}{key} = {value}: {why}"),
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use tidings_core::Time;
 
+use super::tuning::Tuning;
 use super::{Route, Script, Settings};
 use crate::check::Checks;
 use crate::harness::cluster::Cluster;
@@ -44,7 +45,7 @@ impl Script {
     /// [`Script::random`] is ignored, so call [`expand`](Self::expand) first if the script uses it.
     #[must_use]
     pub fn start(&self, seed: u64) -> Cluster {
-        self.start_planned(seed, |plan| plan)
+        self.start_tuned(seed, &Tuning::default(), |plan| plan)
     }
 
     /// Like [`start`](Self::start), but also runs your application code on each host.
@@ -63,12 +64,13 @@ impl Script {
     /// ```
     #[must_use]
     pub fn start_with<R: Rider>(&self, seed: u64, prepare: impl FnOnce(Plan) -> Plan<R>) -> Cluster<R> {
-        self.expand(seed).start_planned(seed, prepare)
+        self.expand(seed).start_tuned(seed, &Tuning::default(), prepare)
     }
 
     /// The cluster that the script describes, without faults and work.
-    fn plan(&self, seed: u64) -> Plan {
-        let plan = Cluster::lan(self.members).seed(seed).traced();
+    fn plan(&self, seed: u64, tuning: &Tuning) -> Plan {
+        let configs = (0..self.members).map(|host| tuning.config(host).expect("the timings were validated"));
+        let plan = Plan::new(configs.collect()).seed(seed).traced();
         let settings = self.settings_of_all(seed);
         let mut plan =
             plan.configure(move |host, config| settings[host].iter().for_each(|some| some.apply(config)));
@@ -108,12 +110,13 @@ impl Script {
     }
 
     /// Starts the script as it is written, without its random part.
-    pub(crate) fn start_planned<R: Rider>(
+    pub(super) fn start_tuned<R: Rider>(
         &self,
         seed: u64,
+        tuning: &Tuning,
         prepare: impl FnOnce(Plan) -> Plan<R>,
     ) -> Cluster<R> {
-        let mut cluster = prepare(self.plan(seed)).start();
+        let mut cluster = prepare(self.plan(seed, tuning)).start();
         if let Some(registry) = &self.registry {
             cluster.set_check_luck(registry.check_luck());
         }

@@ -25,12 +25,12 @@ const BYTES_MAX: usize = 1 << 20;
 const DRAWN_MAX: usize = 1000;
 
 impl Script {
-    /// Whether [`Script::parse`] would accept this script.
-    pub(crate) fn is_valid(&self) -> bool {
-        self.validate().is_ok()
+    pub(crate) fn validate(&self) -> Checked {
+        self.validate_on(Config::lan("n0", address(0)))
     }
 
-    pub(crate) fn validate(&self) -> Checked {
+    /// `config` is what the script's settings are applied to.
+    pub(super) fn validate_on(&self, mut config: Config) -> Checked {
         let many = (1..=MEMBERS_MAX).contains(&self.members);
         demand(many, "members", format!("must be in the range 1 to {MEMBERS_MAX}"))?;
         let seeds = (1..=self.members).contains(&self.seeds);
@@ -80,7 +80,6 @@ impl Script {
             }
             pickable.all_in(&format!("work.{number}.do"), &one.what)?;
         }
-        let mut config = Config::lan("n0", address(0));
         settings("config", &self.config, &mut config)?;
         for (number, variant) in self.variant.iter().enumerate() {
             pickable.one(&format!("variant.{number}.members"), &variant.members)?;
@@ -90,7 +89,7 @@ impl Script {
     }
 }
 
-const WITH_REGISTRY: &str = "requires a `[registry]` section";
+pub(super) const WITH_REGISTRY: &str = "requires a `[registry]` section";
 
 /// Validates the `[random]` part.
 fn drawn(random: &Random, members: usize) -> Checked {

@@ -4,11 +4,11 @@ use std::fmt::Write as _;
 
 use toml::{Table, Value};
 
-use super::Script;
+use super::{Scenario, Script};
 use crate::streams;
 
 /// The output order of keys and sections. Others follow in alphabetical order.
-const ORDER: [&str; 21] = [
+const ORDER: [&str; 26] = [
     "name",
     "members",
     "time",
@@ -17,33 +17,48 @@ const ORDER: [&str; 21] = [
     "known",
     "seeds",
     "shuffle_ties",
+    "profile",
     "core",
     "at",
     "every",
     "times",
     "for",
+    "within",
+    "seen_by",
     "stream",
     "random",
+    "timings",
     "config",
     "registry",
     "variant",
     "net",
     "fault",
     "work",
+    "expect",
 ];
 
 impl Script {
     /// Serializes the script so that [`Script::parse`] returns an equal one.
     #[must_use]
     pub fn to_text(&self) -> String {
+        Scenario::of(self).to_text()
+    }
+}
+
+impl Scenario {
+    pub(crate) fn to_text(&self) -> String {
         write(self).unwrap_or_else(|error| format!("# cannot serialize the script: {error}\n"))
     }
 }
 
-fn write(script: &Script) -> Result<String, toml::ser::Error> {
-    let mut script = script.clone();
+fn write(scenario: &Scenario) -> Result<String, toml::ser::Error> {
+    let mut script = scenario.script.clone();
     script.streams().into_iter().for_each(streams::omit);
-    let table = Table::try_from(&script)?;
+    let mut table = Table::try_from(&script)?;
+    table.extend(Table::try_from(&scenario.tuning)?);
+    if !scenario.expect.is_empty() {
+        table.insert("expect".into(), Value::try_from(&scenario.expect)?);
+    }
     let (mut sections, plain): (Vec<_>, Vec<_>) =
         table.iter().partition(|(key, value)| is_section(key, value));
     let mut text = lines(plain);
@@ -82,8 +97,8 @@ fn lines(mut keys: Vec<(&String, &Value)>) -> String {
     for (key, value) in keys {
         // Writing to a string cannot fail.
         let _ = match value {
-            Value::Table(what) if key == "do" => {
-                what.iter().try_for_each(|(kind, keys)| writeln!(text, "do.{kind} = {keys}"))
+            Value::Table(what) if ["do", "eventually", "always", "never"].contains(&key.as_str()) => {
+                what.iter().try_for_each(|(kind, keys)| writeln!(text, "{key}.{kind} = {keys}"))
             }
             value => writeln!(text, "{key} = {value}"),
         };
@@ -131,6 +146,6 @@ times = 3
 do.event = { members = \"random 1\", name = \"tick\" }
 ";
         let script = Script::parse(text).unwrap();
-        assert_eq!(write(&script).unwrap(), text);
+        assert_eq!(script.to_text(), text);
     }
 }

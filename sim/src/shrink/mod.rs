@@ -19,13 +19,15 @@
 mod parts;
 
 use std::collections::HashSet;
+use std::ops::Range;
 use std::time::Duration;
 
 use tidings_core::Time;
 
+use crate::expect::Reason;
 use crate::harness::cluster::Cluster;
-use crate::run::run_once;
-use crate::script::{NetSettings, Script, Settings};
+use crate::run::Coverage;
+use crate::script::{NetSettings, Scenario, Script, Settings};
 use crate::watch::Violation;
 
 /// The result of [`shrink`]: a reduced script that violates the same invariant as the original.
@@ -87,7 +89,9 @@ pub fn shrink_watched(
     runs_max: u32,
     before: impl Fn(&mut Cluster),
 ) -> Option<Shrunk> {
-    shrink_with(script, seed, runs_max, |script| run_once(script, seed, &before, |_| {}).violation)
+    shrink_with(script, seed, runs_max, |script| {
+        Scenario::of(script).run_once(seed, |plan| plan, &before, |_| {}).outcome.violation
+    })
 }
 
 /// Like [`shrink`], but you run each candidate script yourself, for example to include your own actors.
@@ -102,18 +106,101 @@ pub fn shrink_with(
     runs_max: u32,
     mut run: impl FnMut(&Script) -> Option<Violation>,
 ) -> Option<Shrunk> {
-    let mut best = script.expand(seed);
+    shrink_among(script.expand(seed), runs_max, &|script| script.validate().is_ok(), &mut run)
+}
+
+/// Shrinks a scenario, and returns the result together with its timings and the failed expectation, if any. `on_run` is
+/// called before each simulation.
+pub(crate) fn shrink_scenario(
+    scenario: &Scenario,
+    seed: u64,
+    runs_max: u32,
+    on_run: impl Fn(),
+) -> Option<(Scenario, Shrunk)> {
+    let run = |scenario: &Scenario| scenario.run_once(seed, |plan| plan, |_| on_run(), |_| {});
+    let target = Target::of(scenario, &run(scenario).coverage);
+    let shrunk = shrink_among(
+        scenario.script.expand(seed),
+        runs_max,
+        &|script| target.allows(script),
+        &mut |script| {
+            let run = run(&target.with(script));
+            run.outcome.violation.filter(|_| target.has_same_reason(&run.coverage))
+        },
+    )?;
+    Some((target.with(&shrunk.script), shrunk))
+}
+
+/// The failure of a scenario that shrinking must preserve.
+pub(crate) struct Target {
+    /// The scenario, with only the expectation that has failed.
+    scenario: Scenario,
+    reason: Option<Reason>,
+}
+
+impl Target {
+    pub(crate) fn of(scenario: &Scenario, failed: &Coverage) -> Self {
+        match failed.failed_expectation() {
+            Some((index, reasons)) => {
+                Target { scenario: scenario.only_expecting(index), reason: reasons.first().cloned() }
+            }
+            None => Target { scenario: Scenario { expect: Vec::new(), ..scenario.clone() }, reason: None },
+        }
+    }
+
+    pub(crate) fn with(&self, script: &Script) -> Scenario {
+        self.scenario.with(script.clone())
+    }
+
+    pub(crate) fn allows(&self, script: &Script) -> bool {
+        self.with(script).validate().is_ok()
+    }
+
+    pub(crate) fn has_same_reason(&self, run: &Coverage) -> bool {
+        self.reason
+            .as_ref()
+            .is_none_or(|reason| run.failed_expectation().is_some_and(|(_, all)| all.contains(reason)))
+    }
+}
+
+/// Shrinks an expanded script, trying only the candidates that `is_allowed` accepts.
+pub(crate) fn shrink_among(
+    mut best: Script,
+    runs_max: u32,
+    is_allowed: &dyn Fn(&Script) -> bool,
+    run: &mut dyn FnMut(&Script) -> Option<Violation>,
+) -> Option<Shrunk> {
     // Pin the RNG streams, so that removing one part does not change the random draws of the others.
     best.number_streams();
     let found = run(&best)?;
-    let mut shrinker = Shrinker { run: &mut run, found, best, tried: HashSet::new(), runs: 1, runs_max };
+    let mut shrinker = Shrinker { run, is_allowed, found, best, tried: HashSet::new(), runs: 1, runs_max };
     while shrinker.pass() {}
     let Shrinker { found, best, runs, .. } = shrinker;
     Some(Shrunk { script: best, invariant: found.invariant, runs })
 }
 
+/// Removes elements from a list of length `len`, in chunks that halve in size down to single elements. `try_remove`
+/// returns whether it has removed a chunk. Returns whether the list got shorter.
+pub(crate) fn drop_chunks(len: usize, mut try_remove: impl FnMut(Range<usize>) -> bool) -> bool {
+    let (mut left, mut size) = (len, len);
+    while size > 0 {
+        let mut from = 0;
+        while from < left {
+            let to = (from + size).min(left);
+            if try_remove(from..to) {
+                left -= to - from;
+            } else {
+                from = to;
+            }
+        }
+        size /= 2;
+    }
+    left < len
+}
+
 struct Shrinker<'a> {
     run: &'a mut dyn FnMut(&Script) -> Option<Violation>,
+    is_allowed: &'a dyn Fn(&Script) -> bool,
     best: Script,
     /// The violation that `best` causes.
     found: Violation,
@@ -128,7 +215,7 @@ impl Shrinker<'_> {
     fn attempt(&mut self, edit: impl FnOnce(&mut Script)) -> bool {
         let mut smaller = self.best.clone();
         edit(&mut smaller);
-        if smaller == self.best || self.runs >= self.runs_max || !smaller.is_valid() {
+        if smaller == self.best || self.runs >= self.runs_max || !(self.is_allowed)(&smaller) {
             return false;
         }
         // Later passes generate some of the same candidates again.
@@ -162,23 +249,10 @@ impl Shrinker<'_> {
         helped && self.runs < self.runs_max
     }
 
-    /// Removes elements from a list, in chunks that halve in size down to single elements.
     fn drop_parts<T>(&mut self, list: impl Fn(&mut Script) -> &mut Vec<T>) -> bool {
-        let mut helped = false;
-        let mut size = list(&mut self.best).len();
-        while size > 0 {
-            let mut from = 0;
-            while from < list(&mut self.best).len() {
-                let to = (from + size).min(list(&mut self.best).len());
-                if self.attempt(|script| drop(list(script).drain(from..to))) {
-                    helped = true;
-                } else {
-                    from = to;
-                }
-            }
-            size /= 2;
-        }
-        helped
+        drop_chunks(list(&mut self.best).len(), |chunk| {
+            self.attempt(|script| drop(list(script).drain(chunk)))
+        })
     }
 
     /// Removes script-wide options.

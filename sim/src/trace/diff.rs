@@ -9,12 +9,12 @@ use std::rc::Rc;
 
 use super::{Filter, Line, trace};
 use crate::digest::Digest;
-use crate::script::Script;
+use crate::script::Scenario;
 
 /// Where a trace comes from.
 #[derive(Clone, Debug)]
 pub(crate) enum Source {
-    Run(Box<Script>, u64),
+    Run(Box<Scenario>, u64),
     /// A file of JSON lines, written earlier.
     File(PathBuf),
 }

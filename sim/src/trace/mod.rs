@@ -19,8 +19,7 @@ pub(crate) use filter::Filter;
 
 use crate::decode::{Decoded, Decoder};
 use crate::net::HostId;
-use crate::run::run_once;
-use crate::script::Script;
+use crate::script::Scenario;
 use crate::watch::{Observation, Violation};
 use crate::world::World;
 
@@ -75,7 +74,7 @@ impl Line {
 
 /// Runs a script, including its quiet phase, and calls back with each line until the callback breaks.
 pub(crate) fn trace(
-    script: &Script,
+    scenario: &Scenario,
     seed: u64,
     filter: &Filter,
     each: impl FnMut(Line) -> ControlFlow<()> + 'static,
@@ -83,9 +82,9 @@ pub(crate) fn trace(
     let each = Rc::new(RefCell::new(each));
     let (sink, mut tracer) = (each.clone(), Tracer { packets: filter.needs_packets(), ..Tracer::default() });
     let own_filter = filter.clone();
-    let outcome = run_once(
-        script,
+    let run = scenario.run_once(
         seed,
+        |plan| plan,
         |cluster| {
             cluster.watch_from_now(move |world: &World, host: HostId, observed: &Observation<'_>| {
                 let late = own_filter.is_over(world.now());
@@ -96,7 +95,7 @@ pub(crate) fn trace(
         },
         |_| {},
     );
-    if let Some(found) = outcome.violation.filter(|found| !found.is_end()) {
+    if let Some(found) = run.outcome.violation.filter(|found| !found.is_end()) {
         // A violation passes every filter.
         let _ = (each.borrow_mut())(Line::violation(&found));
     }

@@ -217,7 +217,10 @@ impl<R: Rider> World<R> {
         }
         machine.disk.wipe();
         let name = match &replacement {
-            Replacement::Alone { .. } => machine.name().to_owned(),
+            Replacement::Alone { .. } => {
+                machine.lone_life = Some(machine.life);
+                machine.name().to_owned()
+            }
             Replacement::Stranger => stranger_name(machine),
             Replacement::Original { name, .. } => name.clone(),
         };
