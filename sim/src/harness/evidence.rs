@@ -15,6 +15,7 @@ use tidings_core::{Config, Input, Output, StreamAction, StreamEvent, StreamId, T
 use crate::decode::{Decoder, StreamDecoder, frame_in_full, in_full, is_ages};
 use crate::net::HostId;
 use crate::rider::Rider;
+use crate::timeline::{Entry, Kind, Link};
 use crate::watch::Observation;
 use crate::world::World;
 
@@ -81,6 +82,38 @@ impl Log {
             None
         });
         Log(log)
+    }
+
+    /// The sends and arrivals of the packets, in order.
+    pub(crate) fn entries(&self) -> Vec<Entry> {
+        let mut entries = Vec::new();
+        for (number, Packet { sent, arrived, from, to, words, .. }) in (0..).zip(&self.0.borrow().packets) {
+            // The diagram identifies members by name.
+            let entry = |at, member: &String, kind, text, link| Entry {
+                at,
+                member: Some((0, member.clone())),
+                kind,
+                text,
+                link: Some(link),
+            };
+            let (kind, fate) =
+                if arrived.is_empty() { (Kind::Failure, " (did not arrive)") } else { (Kind::Normal, "") };
+            let sent = sent.or(arrived.first().copied()).unwrap_or_default();
+            entries.push(entry(
+                sent,
+                from,
+                kind,
+                format!("sends to {to}{fate}: {words}"),
+                Link::Sends(number),
+            ));
+            entries.extend(
+                arrived
+                    .iter()
+                    .map(|at| entry(*at, to, kind, format!("receives from {from}"), Link::Receives(number))),
+            );
+        }
+        entries.sort_by_key(|entry| entry.at);
+        entries
     }
 
     /// One line per packet, in the order in which they were sent.

@@ -64,6 +64,6 @@ impl<A: Actor<Call: Clone, CallReply: Clone>> Cluster<ActorRider<A>> {
                 history.finish(replied, at.since(Time::ZERO), reply.clone());
             }
         }
-        history
+        History { cluster: Some(timeline.history_check.clone()), ..history }
     }
 }

@@ -54,6 +54,7 @@ mod search;
 use std::collections::BTreeMap;
 use std::fmt::{self, Debug};
 use std::hash::Hash;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use tidings_core::Time;
@@ -61,11 +62,13 @@ use tidings_core::actor::CallId;
 
 pub(crate) use self::actors::RecordedCalls;
 use self::search::{Failure, search};
-use crate::timeline::shorten;
+use crate::timeline::{HistoryCheck, shorten};
 use crate::watch::Violation;
 
 /// Number of calls listed before the one that cannot be explained, and also after it.
 const CONTEXT_CALLS: usize = 8;
+/// The name of the error for a search that gave up.
+const UNKNOWN: &str = "history size";
 
 /// A reference implementation of your service, written as a single-threaded state machine. [`History::check`] uses it
 /// to decide whether the real service's replies were correct.
@@ -112,6 +115,8 @@ pub struct History<C, R> {
     operations: Vec<Operation<C, R>>,
     /// Number of calls and replies recorded.
     events: u64,
+    /// Tells the cluster that recorded the history where its timeline should end.
+    cluster: Option<Arc<Mutex<Option<HistoryCheck>>>>,
 }
 
 /// When a call or a reply was recorded.
@@ -141,7 +146,7 @@ impl<C, R> History<C, R> {
     /// Creates an empty history.
     #[must_use]
     pub const fn new() -> Self {
-        History { operations: Vec::new(), events: 0 }
+        History { operations: Vec::new(), events: 0, cluster: None }
     }
 
     /// Records a call, just before the client sends it. `at` is the time since the start of the test.
@@ -195,8 +200,8 @@ impl<C: Debug + PartialEq, R: Debug> History<C, R> {
     /// identifies the first call with an impossible reply, and lists the calls around it.
     ///
     /// The search can take exponential time if many calls overlap or have unknown outcomes. After a few seconds, it
-    /// gives up with a violation named `history size`. Make fewer calls at a time, or use
-    /// [`check_by_key`](Self::check_by_key).
+    /// gives up with an error named `history size`. The result is then [unknown](Violation::is_unknown): the history may
+    /// or may not be linearizable. Make fewer calls at a time, or use [`check_by_key`](Self::check_by_key).
     pub fn check<M: Model<Call = C, Reply = R>>(&self, initial: M) -> Result<(), Violation> {
         self.check_by_key(initial, |_| ())
     }
@@ -205,7 +210,8 @@ impl<C: Debug + PartialEq, R: Debug> History<C, R> {
     /// a call uses, and the model describes a single key. Checking the keys separately is much faster.
     ///
     /// # Errors
-    /// As [`check`](Self::check). If several keys have a violation, returns the earliest one.
+    /// As [`check`](Self::check). If several keys have a violation, returns the earliest one. The result is
+    /// unknown only if no key has a violation.
     pub fn check_by_key<'a, M: Model<Call = C, Reply = R>, K: Ord>(
         &'a self,
         initial: M,
@@ -216,7 +222,23 @@ impl<C: Debug + PartialEq, R: Debug> History<C, R> {
             by_key.entry(key(&operation.call)).or_default().push(operation);
         }
         let check = |operations: &Vec<_>| Some(violation(operations, search(operations, &initial).err()?));
-        by_key.values().filter_map(check).min_by_key(|violation| violation.at).map_or(Ok(()), Err)
+        let found = by_key.values().filter_map(check).min_by_key(|it| (it.is_unknown(), it.at));
+        if let Some(cluster) = &self.cluster {
+            let has_outcomes =
+                self.iter().any(|(_, reply)| reply.map(M::outcome) == Some(CallOutcome::Known));
+            let violation = found.as_ref().filter(|it| !it.is_unknown()).map(|it| it.at);
+            *cluster.lock().unwrap_or_else(PoisonError::into_inner) =
+                Some(HistoryCheck { violation, has_outcomes });
+        }
+        found.map_or(Ok(()), Err)
+    }
+}
+
+impl Violation {
+    /// Returns whether [`History::check`] gave up. The run has then neither passed nor shown a bug.
+    #[must_use]
+    pub fn is_unknown(&self) -> bool {
+        self.invariant == UNKNOWN
     }
 }
 
@@ -227,7 +249,10 @@ fn violation<M: Model>(operations: &[&Operation<M::Call, M::Reply>], failure: Fa
     let (end, _) = culprit.reply.as_ref().expect("only a call with a reply must be placed");
     let (invariant, mut what) = if gave_up {
         let advice = "make fewer calls at a time, or use `check_by_key`";
-        ("history size", format!("too many possible orders to check at call {}; {advice}", call.0))
+        (
+            UNKNOWN,
+            format!("the result is unknown: too many possible orders to check at call {}; {advice}", call.0),
+        )
     } else {
         ("linearizability", format!("no order of the calls explains call {}: {}", call.0, culprit.summary()))
     };

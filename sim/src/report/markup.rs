@@ -67,3 +67,11 @@ pub(super) fn table<R: AsRef<[String]>>(
     html.push_str("</tbody></table>\n");
     html
 }
+
+/// Shortens a label to at most `letters` characters.
+pub(super) fn clip(text: &str, letters: usize) -> String {
+    if text.chars().count() <= letters {
+        return text.to_owned();
+    }
+    text.chars().take(letters.saturating_sub(1)).chain(['…']).collect()
+}

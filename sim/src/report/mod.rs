@@ -42,6 +42,8 @@ pub(crate) mod names;
 mod page;
 mod recorder;
 mod sample;
+mod sequence;
+mod services;
 mod spread;
 mod strip;
 mod strip_chart;

@@ -6,7 +6,7 @@ use tidings_core::Time;
 
 use super::charts::median;
 use super::svg::{clock, number, seconds};
-use super::{Report, strip_chart};
+use super::{Report, sequence, services, strip_chart};
 use crate::timeline::{Kind, Timeline};
 use crate::util::xml::escape;
 
@@ -31,7 +31,17 @@ pub(super) fn page(report: &Report) -> String {
     html.push_str("<div class=\"cards\">\n");
     let violation = report.violation.as_ref().map(|violation| recording.at(violation.at));
     html.push_str(&strip_chart::figure(recording, violation));
-    timeline(&recording.timeline, &mut html);
+    html.push_str(&services::figure(recording, violation));
+    let events = recording.timeline.until(report.violation.as_ref().map_or(Time::MAX, |it| it.at));
+    if let Some(found) = &report.violation {
+        let (entries, about) = match &recording.timeline.packets[..] {
+            [] => (&events.entries[..], "The last calls, requests and writes of the actors."),
+            packets => (packets, "The last packets that the members involved sent to or about each other."),
+        };
+        let headline = format!("{}: {}", found.invariant, found.what.lines().next().unwrap_or_default());
+        html.push_str(&sequence::figure(entries, &headline, about));
+    }
+    timeline(&events, &mut html);
     for chart in [
         recording.convergence(),
         recording.detection(),
@@ -81,7 +91,7 @@ fn verdict(report: &Report, html: &mut String) {
              <pre>{}</pre>{}</section>",
             escape(&violation.invariant),
             violation.at,
-            escape(&violation.members.join(", ")),
+            if violation.members.is_empty() { "all".into() } else { escape(&violation.members.join(", ")) },
             escape(&violation.what),
             match report.command.as_str() {
                 "" => String::new(),

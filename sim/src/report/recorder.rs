@@ -11,9 +11,11 @@ use super::copies::{Copies, Following};
 use super::detect::{Crash, Detection};
 use super::names::Names;
 use super::sample::{Sample, Samples};
+use super::services::Services;
 use super::spread::{Curve, Item, News, Spread};
 use super::strip::{Row, Strip};
 use crate::harness::cluster::Cluster;
+use crate::harness::evidence::Log;
 use crate::net::HostId;
 use crate::rider::Rider;
 use crate::run::{Outcome, Run};
@@ -38,7 +40,9 @@ pub(crate) fn record(scenario: &Scenario, seed: u64) -> (Run, Recording) {
         |cluster| recorder.attach(cluster),
         |cluster| recording = Some(recorder.finish(cluster)),
     );
-    (run, recording.expect("every run ends"))
+    let mut recording = recording.expect("every run ends");
+    recording.timeline.packets = run.log.iter().flat_map(Log::entries).collect();
+    (run, recording)
 }
 
 /// Observes a cluster to produce a report. The cluster behaves exactly the same with and without a recorder.
@@ -121,6 +125,7 @@ struct Watching {
     copies: Following,
     detection: Detection,
     strip: Strip,
+    services: Services,
     faults: Vec<FaultSpan>,
 }
 
@@ -141,6 +146,7 @@ impl Recorder {
             copies: Following::default(),
             detection: Detection::default(),
             strip: Strip::new(cluster.hosts().len()),
+            services: Services::new(cluster),
             faults: Vec::new(),
         });
         let watching = self.0.clone();
@@ -205,8 +211,10 @@ impl Watching {
         while self.samples.due() <= world.now() {
             self.strip.on_fault(world, &self.names);
             self.strip.end(world);
+            self.services.end(world);
             if self.samples.end(world, self.samples.due()) {
                 self.strip.halve();
+                self.services.halve();
             }
         }
     }
@@ -225,6 +233,8 @@ impl Watching {
         self.end_due_steps(cluster);
         let net = cluster.net();
         let config = cluster.hosts().first().map(|host| host.config());
+        let timeline =
+            cluster.world.timeline.as_ref().map(|recorder| recorder.timeline()).unwrap_or_default();
         Recording {
             members: cluster.hosts().len(),
             from: self.from,
@@ -245,7 +255,7 @@ impl Watching {
             holders_sampled: self.strip.is_sampled(),
             rows: self.strip.rows,
             faults: self.faults,
-            timeline: cluster.world.timeline.as_ref().map(|recorder| recorder.timeline()).unwrap_or_default(),
+            timeline: Timeline { services: self.services.views, ..timeline },
         }
     }
 }

@@ -77,6 +77,8 @@ pub struct Row {
     /// One entry per time step of the recording (see [`Sample`](super::Sample)). Each entry says how the other members
     /// saw this member, and what condition this member was really in.
     pub cells: Vec<(Held, Truth)>,
+    /// For each cell, the percentage of the other members that saw the member in that state.
+    pub(super) percents: Vec<u8>,
     /// Number of tracked views that have the member in each state, indexed by [`opinion`]. `most` is the peak of each
     /// count during the current step.
     counts: [usize; 4],
@@ -86,7 +88,14 @@ pub struct Row {
 impl Row {
     /// The row of a member that was up, and alive in all views, for `steps` steps.
     pub(super) fn calm(name: String, steps: usize) -> Row {
-        Row { name, host: 0, cells: vec![Default::default(); steps], counts: [0; 4], most: [0; 4] }
+        Row {
+            name,
+            host: 0,
+            cells: vec![Default::default(); steps],
+            percents: vec![0; steps],
+            counts: [0; 4],
+            most: [0; 4],
+        }
     }
 }
 
@@ -230,6 +239,8 @@ impl Strip {
                 Some(_) => Truth::Up,
             };
             row.cells.push((held, truth));
+            let worst = row.most[1..].iter().rfind(|count| **count > 0).unwrap_or(&0);
+            row.percents.push((100 * worst).div_ceil(others).min(100) as u8);
             row.most = row.counts;
         }
     }
@@ -237,6 +248,10 @@ impl Strip {
     /// Merges adjacent pairs of steps, keeping the worse state of each pair.
     pub(super) fn halve(&mut self) {
         for row in &mut self.rows {
+            let pairs = row.cells.chunks(2).zip(row.percents.chunks(2));
+            row.percents = pairs
+                .filter_map(|(cells, percents)| Some(*cells.iter().map(|it| it.0).zip(percents).max()?.1))
+                .collect();
             row.cells = row
                 .cells
                 .chunks(2)

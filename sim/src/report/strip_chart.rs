@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use super::markup::Svg;
+use super::markup::{Svg, clip};
 use super::recorder::Recording;
 use super::strip::{Held, Row, Truth};
 use super::svg::{Axis, clock, seconds};
 
-const WIDTH: f64 = 1200.0;
-const LEFT: f64 = 76.0;
+pub(super) const WIDTH: f64 = 1200.0;
+pub(super) const LEFT: f64 = 88.0;
 /// Right margin, which leaves room for half of the last axis label.
 const RIGHT: f64 = 24.0;
 /// Maximum number of rows shown. The most eventful are chosen.
@@ -17,7 +17,7 @@ const ROWS_MAX: usize = 100;
 const LANES_MAX: usize = 10;
 const LANE: f64 = 17.0;
 /// Width of a letter in a fault's label.
-const LETTER: f64 = 6.1;
+const LETTER: f64 = 6.4;
 const LABEL_LETTERS: usize = 44;
 
 /// A fault's position above the strip.
@@ -26,6 +26,8 @@ struct Bar {
     left: f64,
     right: f64,
     label: String,
+    /// Where the label starts.
+    label_x: f64,
     title: String,
 }
 
@@ -57,16 +59,9 @@ pub(super) fn figure(recording: &Recording, violation: Option<f64>) -> String {
     );
     let mut svg = Svg::default();
     draw_faults(&bars, bottom, &mut svg);
-    for (value, text) in Axis::time("", recording.length()).ticks {
-        let x = x_of(recording, value);
-        svg.path("grid", format_args!("M{x:.1} {:.1}V{:.1}", top - 3.0, bottom + 4.0), "");
-        svg.text("tick mid", (x, bottom + 18.0), &text);
-    }
+    draw_axis(recording, (top, bottom), &mut svg);
     draw_rows(recording, &rows, (top, height), &mut svg);
-    if let Some(at) = violation {
-        let line = format!("M{:.1} {:.1}V{bottom:.1}", x_of(recording, at), top - 6.0);
-        svg.path("violation", line, &format!("violation at {}", clock(at)));
-    }
+    draw_violation(recording, violation, (top, bottom), &mut svg);
     html.push_str(&svg.0);
     html.push_str("</svg>\n");
     html.push_str(LEGEND);
@@ -74,11 +69,31 @@ pub(super) fn figure(recording: &Recording, violation: Option<f64>) -> String {
     html
 }
 
+pub(super) fn draw_axis(recording: &Recording, (top, bottom): (f64, f64), svg: &mut Svg) {
+    for (value, text) in Axis::time("", recording.length()).ticks {
+        let x = x_of(recording, value);
+        svg.path("grid", format_args!("M{x:.1} {:.1}V{:.1}", top - 3.0, bottom + 4.0), "");
+        svg.text("tick mid", (x, bottom + 18.0), &text);
+    }
+}
+
+pub(super) fn draw_violation(
+    recording: &Recording,
+    violation: Option<f64>,
+    (top, bottom): (f64, f64),
+    svg: &mut Svg,
+) {
+    if let Some(at) = violation {
+        let line = format!("M{:.1} {:.1}V{bottom:.1}", x_of(recording, at), top - 6.0);
+        svg.path("violation", line, &format!("violation at {}", clock(at)));
+    }
+}
+
 const LEGEND: &str = "<ul class=\"legend\"><li><i class=\"box alive\"></i>seen as alive by all</li>\
     <li><i class=\"box suspect k3\"></i>suspected</li><li><i class=\"box failed k3\"></i>marked as failed</li>\
     <li><i class=\"box left k3\"></i>marked as left</li>\
-    <li><i class=\"box failed k1\"></i><i class=\"box failed k2\"></i><i class=\"box failed k3\"></i>\
-    by some, many or nearly all other members</li><li><i class=\"box down\"></i>actually down</li>\
+    <li><i class=\"box failed k1\"></i><i class=\"box failed k3\"></i>\
+    by a minority or a majority of the others; the height is their share</li><li><i class=\"box down\"></i>actually down</li>\
     <li><i class=\"box hampered\"></i>actually frozen, blocked or slow</li></ul>\n";
 
 fn about(recording: &Recording, shown: usize, hidden: usize) -> String {
@@ -143,12 +158,16 @@ fn lanes(recording: &Recording) -> (Vec<Bar>, usize) {
     for span in &recording.faults {
         let (from, to) = (recording.at(span.from), span.to.map_or(recording.length(), |to| recording.at(to)));
         let (left, right) = (x_of(recording, from), x_of(recording, to).max(x_of(recording, from) + 2.0));
-        let mut label: String = span.what.chars().take(LABEL_LETTERS).collect();
-        if label.len() < span.what.len() {
-            label.push('…');
-        }
-        let needs = left + 6.0 + LETTER * label.chars().count() as f64;
-        let lane = ends.iter().position(|end| *end < left).unwrap_or(ends.len());
+        // A label is either inside its bar or beside it.
+        let room = ((right - left - 10.0) / LETTER) as usize;
+        let label = clip(&span.what, room.max(LABEL_LETTERS));
+        let wide = LETTER * label.chars().count() as f64;
+        let label_x = match label.chars().count() {
+            letters if letters <= room => left + 5.0,
+            _ if right + 5.0 + wide <= WIDTH => right + 5.0,
+            _ => left - 5.0 - wide,
+        };
+        let lane = ends.iter().position(|end| *end < left.min(label_x)).unwrap_or(ends.len());
         if lane >= LANES_MAX {
             hidden += 1;
             continue;
@@ -156,28 +175,24 @@ fn lanes(recording: &Recording) -> (Vec<Bar>, usize) {
         if lane == ends.len() {
             ends.push(0.0);
         }
-        ends[lane] = right.max(needs) + 4.0;
+        ends[lane] = right.max(label_x + wide) + 4.0;
         let title = format!("{}, {} to {}", span.what, clock(from), clock(to));
-        bars.push(Bar { lane, left, right, label, title });
+        bars.push(Bar { lane, left, right, label, label_x, title });
     }
     (bars, hidden)
 }
 
 fn draw_faults(bars: &[Bar], bottom: f64, svg: &mut Svg) {
-    for Bar { lane, left, right, label, title } in bars {
+    for Bar { lane, left, right, label, label_x, title } in bars {
         let y = 6.0 + *lane as f64 * LANE;
         let foot = y + LANE - 3.0;
-        let wide = LETTER * label.chars().count() as f64;
         svg.group(title, |svg| {
             let ends = format!("M{left:.1} {foot:.1}V{bottom:.1}M{right:.1} {foot:.1}V{bottom:.1}");
             svg.path("drop", ends, "");
             svg.rect("fault", [*left, y, right - left, LANE - 3.0], "");
-            // If the label would run off the right edge, put it to the left of the bar.
-            if left + 5.0 + wide > WIDTH - RIGHT {
-                svg.text("faultname end", (left.max(wide) - 4.0, y + LANE - 6.5), label);
-            } else {
-                svg.text("faultname", (left + 5.0, y + LANE - 6.5), label);
-            }
+            let (class, x) =
+                if label_x < left { ("faultname end", left - 5.0) } else { ("faultname", *label_x) };
+            svg.text(class, (x, y + LANE - 6.5), label);
         });
     }
 }
@@ -196,9 +211,10 @@ fn draw_rows(recording: &Recording, rows: &[Row], (top, height): (f64, f64), svg
             let _ = write!(path, "M{from:.1} {y:.1}H{to:.1}v{tall:.1}H{from:.1}Z");
         };
         bar("alive", LEFT, WIDTH - RIGHT, y, upper);
-        for (from, to, (held, truth)) in runs(recording, row) {
-            if let Some(class) = held_class(held) {
-                bar(&class, from, to, y, upper);
+        for (from, to, (&(held, truth), &percent)) in runs(recording, row.cells.iter().zip(&row.percents)) {
+            if let Some(class) = held_class(held, percent) {
+                let tall = (upper * f64::from(percent) / 100.0).max(2.0);
+                bar(&class, from, to, y + upper - tall, tall);
             }
             match truth {
                 Truth::Up => {}
@@ -216,28 +232,31 @@ fn draw_rows(recording: &Recording, rows: &[Row], (top, height): (f64, f64), svg
 }
 
 /// Merges consecutive equal cells into runs of (left x, right x, cell).
-fn runs(recording: &Recording, row: &Row) -> Vec<(f64, f64, (Held, Truth))> {
-    let mut runs: Vec<(f64, f64, (Held, Truth))> = Vec::new();
-    for (cell, sample) in row.cells.iter().zip(&recording.samples) {
+pub(super) fn runs<T: PartialEq>(
+    recording: &Recording,
+    cells: impl Iterator<Item = T>,
+) -> Vec<(f64, f64, T)> {
+    let mut runs: Vec<(f64, f64, T)> = Vec::new();
+    for (cell, sample) in cells.zip(&recording.samples) {
         let to = x_of(recording, recording.at(sample.at));
         let from = x_of(recording, recording.at(sample.at) - sample.span.as_secs_f64());
         match runs.last_mut() {
-            Some(last) if last.2 == *cell => last.1 = to,
-            _ => runs.push((from, to, *cell)),
+            Some(last) if last.2 == cell => last.1 = to,
+            _ => runs.push((from, to, cell)),
         }
     }
     runs
 }
 
-fn held_class(held: Held) -> Option<String> {
-    let (state, by) = match held {
+/// In a partition, each side considers the other failed. A pale color for the minority's view tells the sides apart.
+fn held_class(held: Held, percent: u8) -> Option<String> {
+    let state = match held {
         Held::Alive => return None,
-        Held::Left(by) => ("left", by),
-        Held::Suspect(by) => ("suspect", by),
-        Held::Failed(by) => ("failed", by),
+        Held::Left(_) => "left",
+        Held::Suspect(_) => "suspect",
+        Held::Failed(_) => "failed",
     };
-    // The style sheet's classes `k1` to `k3` follow the order of `Share`.
-    Some(format!("{state} k{}", by as u8 + 1))
+    Some(format!("{state} {}", if percent > 50 { "k3" } else { "k1" }))
 }
 
 /// The tooltip of a row.

@@ -2,11 +2,12 @@
 
 mod recorder;
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use tidings_core::Time;
 
-pub(crate) use self::recorder::{ActorStep, TimelineRecorder, shorten};
+pub(crate) use self::recorder::{ActorStep, HistoryCheck, TimelineRecorder, shorten};
 use crate::net::HostId;
 
 /// A chronological log of what the [actors](tidings_core::actor::Actor) (your application's state machines) did in a
@@ -35,6 +36,31 @@ pub struct Timeline {
     pub(crate) entries: Vec<Entry>,
     /// Number of earlier events that are not included.
     pub(crate) omitted: u64,
+    /// For the HTML report: the last packets before a violation, and how members saw the services over time.
+    pub(crate) packets: Vec<Entry>,
+    pub(crate) services: ServiceViews,
+}
+
+/// For each service, what some members saw of it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ServiceViews {
+    /// The labels of the members.
+    pub(crate) observers: Vec<String>,
+    /// By service, then by step of the recording, and then by observer.
+    pub(crate) services: BTreeMap<String, Vec<Vec<InstanceCounts>>>,
+    pub(crate) has_more_services: bool,
+}
+
+/// The numbers of passing, warning and critical instances. `None` if the observer is down.
+pub(crate) type InstanceCounts = Option<[u32; 3]>;
+
+/// Connects two entries by a number that both have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Link {
+    Sends(u64),
+    Receives(u64),
+    Call(u64),
+    Reply(u64),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,6 +70,7 @@ pub(crate) struct Entry {
     pub(crate) member: Option<(HostId, String)>,
     pub(crate) kind: Kind,
     pub(crate) text: String,
+    pub(crate) link: Option<Link>,
 }
 
 /// How an entry is highlighted in the HTML report.
@@ -69,6 +96,16 @@ impl Timeline {
         let excess = self.entries.len().saturating_sub(count);
         self.omitted += self.entries.drain(..excess).len() as u64;
         self
+    }
+
+    /// The events up to a violation. A test may date a wrong reply by its call, so such a reply is included.
+    pub(crate) fn until(&self, violation: Time) -> Timeline {
+        let (before, after) =
+            self.entries.split_at(self.entries.partition_point(|entry| entry.at <= violation));
+        let last = || before.iter().rev().take_while(|entry| entry.at == violation);
+        let is_reply = |entry: &Entry| matches!(entry.link, Some(Link::Reply(id)) if last().any(|it| it.link == Some(Link::Call(id))));
+        let end = before.len() + after.iter().rposition(is_reply).map_or(0, |index| index + 1);
+        Timeline { entries: self.entries[..end].to_vec(), omitted: self.omitted, ..Timeline::default() }
     }
 
     /// Removes the events of all hosts that are not in `hosts`. The start and end of every fault are kept.

@@ -3,12 +3,13 @@
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::{self, Write as _};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
 use tidings_core::actor::{ActorTrace, CallId, RequestError, RequestId};
 use tidings_core::{Time, Token};
 
-use super::{Entry, Kind, Timeline};
+use super::{Entry, Kind, Link, Timeline};
 use crate::faults::FaultKind;
 use crate::machine::host::Host;
 use crate::net::HostId;
@@ -74,6 +75,14 @@ struct Request {
     responded: Option<Time>,
 }
 
+/// What the last check of a cluster's history has found. The history shares it with the cluster.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct HistoryCheck {
+    pub(crate) violation: Option<Time>,
+    /// Whether any call had a known outcome.
+    pub(crate) has_outcomes: bool,
+}
+
 /// Identifies a request at its sender.
 type Sender = (HostId, Token);
 
@@ -95,6 +104,7 @@ pub(crate) struct TimelineRecorder {
     received: BTreeMap<(HostId, RequestId), (u64, Sender)>,
     /// A failure report already contains the timeline.
     is_reported: Cell<bool>,
+    pub(crate) history_check: Arc<Mutex<Option<HistoryCheck>>>,
 }
 
 impl TimelineRecorder {
@@ -107,13 +117,26 @@ impl TimelineRecorder {
     pub(crate) fn timeline(&self) -> Timeline {
         let idle_timers = self.entries.iter().rev().take_while(|entry| entry.kind == Kind::Timer).count();
         let entries = self.entries.iter().take(self.entries.len() - idle_timers).cloned().collect();
-        Timeline { entries, omitted: self.omitted }
+        Timeline { entries, omitted: self.omitted, ..Timeline::default() }
     }
 
     /// The end of the timeline, for the report of a failed test.
     pub(crate) fn failure_report(&self) -> String {
         self.is_reported.set(true);
-        format!("timeline of the actors for seed {}:\n{}", self.seed, self.timeline().last(FAILURE_ENTRIES))
+        let end = self.last_history_check().and_then(|check| check.violation).unwrap_or(Time::MAX);
+        format!(
+            "timeline of the actors for seed {}:\n{}",
+            self.seed,
+            self.timeline().until(end).last(FAILURE_ENTRIES)
+        )
+    }
+
+    pub(crate) fn last_history_check(&self) -> Option<HistoryCheck> {
+        *self.history_check.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn reply_count(&self) -> usize {
+        self.replies.len()
     }
 
     pub(crate) const fn has_calls(&self) -> bool {
@@ -127,7 +150,7 @@ impl TimelineRecorder {
 
     pub(crate) fn on_fault(&mut self, at: Time, begins: bool, fault: &FaultKind) {
         let text = format!("fault {}: {fault}", if begins { "begins" } else { "ends" });
-        self.push(Entry { at, member: None, kind: Kind::Fault, text });
+        self.push(Entry { at, member: None, kind: Kind::Fault, text, link: None });
     }
 
     pub(crate) fn on_restart<R>(&mut self, at: Time, host: HostId, machine: &Host<R>) {
@@ -135,14 +158,15 @@ impl TimelineRecorder {
         self.add(at, host, machine, Kind::Fault, format!("process restarts {storage} storage"));
     }
 
-    pub(crate) fn on_stop<R>(&mut self, at: Time, host: HostId, machine: &Host<R>) {
+    pub(crate) fn on_stop<R>(&mut self, at: Time, host: HostId, machine: &Host<R>, powered: bool) {
         let (mut calls, mut requests) = (Vec::new(), Vec::new());
         self.open_calls.retain(|(at, id)| *at != host || abandon(&mut calls, id.0));
         self.received.retain(|(at, _), (number, _)| *at != host || abandon(&mut requests, *number));
         self.sent.retain(|(at, _), _| *at != host);
         requests.sort_unstable();
         let text = format!(
-            "process ends{}{}",
+            "process ends{}{}{}",
+            if powered { "" } else { " in a power loss" },
             list("; it never replies to call", &calls),
             list("; it never responds to request", &requests)
         );
@@ -162,6 +186,7 @@ impl TimelineRecorder {
         if machine.node.is_some() {
             self.open_calls.insert((host, id));
             self.add(at, host, machine, Kind::Normal, format!("call {}: {call}", id.0));
+            self.link_last(Some(Link::Call(id.0)));
         } else {
             self.add(at, host, machine, Kind::Failure, format!("call {} finds no process: {call}", id.0));
         }
@@ -170,6 +195,7 @@ impl TimelineRecorder {
 
     pub(crate) fn on_step<R>(&mut self, at: Time, host: HostId, machine: &Host<R>, step: ActorStep) {
         let connection = |id: RequestId| machine.streams.get(&StreamName::Node(id.stream())).map(|end| end.0);
+        let mut link = self.link_of(host, &step);
         let (kind, text) = match step {
             ActorStep::Trace(ActorTrace::Log(line)) => (Kind::Log, format!("log: {}", shorten(line))),
             ActorStep::Trace(ActorTrace::Timer(timer)) => (Kind::Timer, format!("timer {} expires", timer.0)),
@@ -208,6 +234,7 @@ impl TimelineRecorder {
                     self.received.insert((host, id), found);
                 }
                 let found = self.received.get(&(host, id)).copied();
+                link = found.map(|(number, _)| Link::Receives(2 * number));
                 let name = self.update(found, |request| request.received = Some(at));
                 (Kind::Normal, format!("receives {name} from {}: {}", shorten(from), quote(&body)))
             }
@@ -228,6 +255,24 @@ impl TimelineRecorder {
             ActorStep::Other(text) => (Kind::Normal, text),
         };
         self.add(at, host, machine, kind, text);
+        self.link_last(link);
+    }
+
+    /// The link of a step that has yet to be recorded. Request `n` is message `2n`, and its response is `2n + 1`.
+    fn link_of(&self, host: HostId, step: &ActorStep) -> Option<Link> {
+        match step {
+            ActorStep::Reply { id, .. } => Some(Link::Reply(id.0)),
+            ActorStep::Send { .. } => Some(Link::Sends(2 * (self.requests + 1))),
+            ActorStep::Respond { id, .. } | ActorStep::Reject { id, .. } => {
+                Some(Link::Sends(2 * self.received.get(&(host, *id))?.0 + 1))
+            }
+            ActorStep::Trace(ActorTrace::Response { request, result }) => {
+                let request = self.sent.get(&(host, *request)).filter(|it| it.responded.is_some())?;
+                (!result.as_ref().is_err_and(RequestError::may_have_executed))
+                    .then_some(Link::Receives(2 * request.number + 1))
+            }
+            _ => None,
+        }
     }
 
     fn on_sent(&mut self, sender: Sender, id: RequestId, own_name: &str, connection: Option<u64>) {
@@ -279,7 +324,13 @@ impl TimelineRecorder {
     }
 
     fn add<R>(&mut self, at: Time, host: HostId, machine: &Host<R>, kind: Kind, text: String) {
-        self.push(Entry { at, member: Some((host, machine.name().to_owned())), kind, text });
+        self.push(Entry { at, member: Some((host, machine.name().to_owned())), kind, text, link: None });
+    }
+
+    fn link_last(&mut self, link: Option<Link>) {
+        if let Some(last) = self.entries.back_mut() {
+            last.link = link;
+        }
     }
 
     fn push(&mut self, entry: Entry) {

@@ -295,7 +295,7 @@ impl<R: Rider> World<R> {
             return;
         }
         self.notify(host, &Observation::Stopped);
-        self.record(host, |timeline, now, machine| timeline.on_stop(now, host, machine));
+        self.record(host, |timeline, now, machine| timeline.on_stop(now, host, machine, powered));
         self.hosts[host].clear();
         self.hosts[host].disk.closed();
         self.slots[host].disarm();
