@@ -49,6 +49,7 @@
 //! ```
 
 mod actors;
+mod guess;
 mod search;
 
 use std::collections::BTreeMap;

@@ -12,7 +12,7 @@ use std::rc::Rc;
 use smallvec::SmallVec;
 use tidings_core::actor::CallId;
 
-use super::{CallOutcome, Model, Operation};
+use super::{CallOutcome, Model, Operation, guess};
 
 /// Limit on the work of the exhaustive search. One unit is a step of the model, a comparison or a stored number.
 const WORK_MAX: usize = 60_000_000;
@@ -79,6 +79,10 @@ pub(super) fn search<M: Model>(
     operations: &[&Operation<M::Call, M::Reply>],
     initial: &M,
 ) -> Result<(), Failure<M>> {
+    let allowance = WORK_PER_CALL * operations.len();
+    if guess::finds_order(operations, initial, WORK_MAX / 10 + allowance) {
+        return Ok(());
+    }
     let (mut completed, mut open) = (Vec::new(), Vec::<OpenCalls<'_, M>>::new());
     for Operation { id, call, start, reply, .. } in operations {
         match reply.as_ref().map(|(end, reply)| (M::outcome(reply), end.order, reply)) {
@@ -94,7 +98,6 @@ pub(super) fn search<M: Model>(
         }
     }
     completed.sort_by_key(|call| call.end);
-    let allowance = WORK_PER_CALL * operations.len();
     match Search::new(&completed, &open, Strategy::Longest).run(initial, WORK_MAX / 20 + allowance) {
         Err(Failure { gave_up: true, .. }) => {
             Search::new(&completed, &open, Strategy::FewestOpenCalls).run(initial, WORK_MAX + allowance)
