@@ -20,6 +20,8 @@ pub(super) struct HostState {
     running: Option<(Arc<str>, u32, Time)>,
     /// The target of the running probe has refused the connection.
     is_refused: bool,
+    /// A member has found the target's port closed. The suspicion that says so may end before the probe does.
+    is_port_closed: bool,
     /// The next probe is not part of the round robin.
     is_extra: bool,
     /// Number of round-robin probes so far.
@@ -76,13 +78,17 @@ pub(super) fn on_trace<R>(
             seen.is_refused = true;
             None
         }
+        Decision::PortClosed { member, .. } => {
+            seen.is_port_closed |= seen.running.as_ref().is_some_and(|(target, ..)| target == member);
+            None
+        }
         Decision::ProbeLate { target, seq } => {
             let running = seen.running.as_ref();
             let (.., since) = running.filter(|(known, number, _)| **known == **target && number == seq)?;
             let probe = &host.config().probe;
             // A timeout longer than the probe interval is cut short when the interval ends.
             let base = probe.timeout.min(probe.interval);
-            let least = if membership.has_closed_port(names.id(target)) { Duration::ZERO } else { base };
+            let least = if seen.is_port_closed { Duration::ZERO } else { base };
             stretched(cx, host, target, "started the indirect probes", *since, least, base)
         }
         Decision::ProbeEnded { target, seq, result } => {
@@ -175,6 +181,7 @@ fn started<R>(
     }
     seen.running = Some((target.clone(), seq, cx.local));
     seen.is_refused = false;
+    seen.is_port_closed = membership.suspects_any() && membership.has_closed_port(names.id(target));
     if std::mem::take(&mut seen.is_extra) {
         return None;
     }
