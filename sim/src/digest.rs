@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::net::SocketAddr;
 
-use tidings_core::{Event, MemberEvent, Output, StreamAction, Time, UserEvent};
+use tidings_core::{Event, MemberEvent, Output, Persist, StreamAction, Time, UserEvent};
 
 /// An incremental, non-cryptographic 64-bit hash, used to check that two runs behaved identically. Two different runs
 /// collide with a probability of 1 in 2^64.
@@ -76,6 +76,11 @@ impl Digest {
             }
             Output::Event(Event::Members(member_event)) => self.members(member_event),
             Output::Event(Event::User(event)) => self.user(event),
+            Output::Persist(Persist::Append { lines, flush }) => {
+                self.word(u64::from(*flush));
+                self.bytes(lines);
+            }
+            Output::Persist(Persist::Replace { lines }) => self.bytes(lines),
             rare => self.debug(rare),
         }
     }

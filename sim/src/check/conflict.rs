@@ -44,6 +44,9 @@ impl Conflicts {
             }
             _ => {}
         }
+        if self.due.is_empty() && self.replacement_due.is_empty() {
+            return None;
+        }
         if let Some(name) = take_due(&mut self.due, world.now()) {
             let config = world.host(cx.host).config();
             if let Some(bound) = bounds::replacement(config, world.hosts().len()) {

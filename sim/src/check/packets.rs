@@ -1,5 +1,6 @@
 //! M2, M10, M11 and M13: the content of packets.
 
+use std::cell::LazyCell;
 use std::hash::Hasher;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -73,8 +74,9 @@ impl Packets {
             let what = format!("the node sent a datagram of {size} bytes; the limit is {limit}");
             return cx.violation("M11 packet bound", "", what);
         }
+        let hash = LazyCell::new(|| hash(payload));
         if scene.tainted.watch() {
-            scene.tainted.on_sent(cx, hash(payload));
+            scene.tainted.on_sent(cx, *hash);
         }
         let plain_ping = payload.first() == Some(&(MessageType::Ping as u8));
         // Only the helper of an indirect probe forwards acks.
@@ -88,18 +90,19 @@ impl Packets {
         if (plain_ping || plain_ack) && buddy.is_none() {
             return None;
         }
-        let hash = hash(payload);
+        let hash = *hash;
         if seen.last_hash == Some(hash) && buddy.is_none() {
             return self.rings.on_round(scene, &held.view, to, &seen.round);
         }
-        let (mut statements, mut updates) = (Vec::new(), RingContent::default());
+        let (mut statements, mut updates) = (SmallVec::<[Statement; 16]>::new(), RingContent::default());
         self.decoder.open(config, payload, |bytes| {
             let Ok(message) = Message::decode(bytes) else { return };
             updates.listen(cx.name, bytes, &message);
             if let Message::Ping(ping) = &message {
                 // A claim that precedes a ping to its member is an identity check, not an update.
                 let pinged = scene.names.id(ping.node);
-                statements.retain(|word: &Statement| word.claim().is_none_or(|claim| claim.member != pinged));
+                statements
+                    .retain(|word: &mut Statement| word.claim().is_none_or(|claim| claim.member != pinged));
             }
             statements.extend(listen(scene.names, host, &message));
         });
@@ -126,7 +129,7 @@ impl Packets {
             let (claims, named) = (claims().copied().collect(), updates.named.into());
             self.sent.on_sent(cx, hash, Content { claims, has_request, named });
         }
-        statements.into_iter().find_map(|statement| match statement {
+        statements.iter().find_map(|statement| match *statement {
             Statement::Update(claim) => membership
                 .check_claim(scene, &claim)
                 .or_else(|| seen.updates.on_sent_claim(cx, scene.names, &claim)),
@@ -153,15 +156,16 @@ impl Packets {
     ) {
         let Scene { world, cx, .. } = *scene;
         let host = world.host(cx.host);
+        let hash = LazyCell::new(|| hash(payload));
         if scene.tainted.watch() {
-            scene.tainted.on_arrival(scene.names, host.config(), payload, hash(payload));
+            scene.tainted.on_arrival(scene.names, host.config(), payload, *hash);
         }
         let first = payload.first().copied().and_then(MessageType::from_u8);
         let plain = matches!(first, Some(MessageType::Ping | MessageType::Ack));
         if plain || self.sent.is_empty() {
             return;
         }
-        let packet = self.sent.on_arrival(cx, host, payload, hash(payload));
+        let packet = self.sent.on_arrival(cx, host, payload, *hash);
         // A corrupted or truncated packet may still contain a request.
         if scene.tainted.may_alter() || packet.as_ref().is_some_and(|packet| packet.content.has_request) {
             self.nacks.on_arrival(cx, host, &mut seen.pending_nacks, from, payload);

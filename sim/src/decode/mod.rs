@@ -5,6 +5,7 @@ mod rings;
 
 use std::fmt;
 
+use bytes::Bytes;
 use tidings_core::wire::Keyring;
 use tidings_core::wire::digest::{self, Digest};
 use tidings_core::wire::frame::{Frame, FrameDecoder, Side, StreamRefusal};
@@ -18,9 +19,27 @@ pub(crate) use self::rings::{AgedUpdate, RingContent};
 
 /// Decodes datagrams, reusing its buffers between calls.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Decoder(Opener);
+pub(crate) struct Decoder {
+    opener: Opener,
+    /// Expanding the keys costs more than decrypting a packet. A cluster has only a few lists of keys at a time.
+    keyrings: Vec<(Vec<Bytes>, Keyring)>,
+}
+
+const KEYRINGS_MAX: usize = 8;
 
 impl Decoder {
+    fn unwrap(&mut self, config: &Config, payload: &[u8], each: impl FnMut(Result<&[u8], Refusal>)) {
+        let keys = &config.security.keys;
+        let index = self.keyrings.iter().position(|(known, _)| known == keys).or_else(|| {
+            self.keyrings.insert(0, (keys.clone(), Keyring::new(keys).ok()?));
+            self.keyrings.truncate(KEYRINGS_MAX);
+            Some(0)
+        });
+        if let Some(index) = index {
+            self.opener.open(payload, config, &self.keyrings[index].1, each);
+        }
+    }
+
     /// Calls back with each message of a datagram, as a node with this configuration decodes it.
     pub(crate) fn read(
         &mut self,
@@ -28,14 +47,12 @@ impl Decoder {
         payload: &[u8],
         mut each: impl FnMut(Result<Message<'_>, Refusal>),
     ) {
-        let Ok(keyring) = Keyring::new(&config.security.keys) else { return };
-        self.0.open(payload, config, &keyring, |message| each(message.and_then(Message::decode)));
+        self.unwrap(config, payload, |message| each(message.and_then(Message::decode)));
     }
 
     /// Calls back with the bytes of each message that a node with this configuration can unwrap.
     pub(crate) fn open(&mut self, config: &Config, payload: &[u8], mut each: impl FnMut(&[u8])) {
-        let Ok(keyring) = Keyring::new(&config.security.keys) else { return };
-        self.0.open(payload, config, &keyring, |message| message.into_iter().for_each(&mut each));
+        self.unwrap(config, payload, |message| message.into_iter().for_each(&mut each));
     }
 
     /// Decodes all messages in a datagram, except those that only carry update ages.
