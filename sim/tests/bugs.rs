@@ -20,7 +20,8 @@ const SEEDS: u64 = 100;
 fn script(name: &str) -> Script {
     let path = format!("{}/../scripts/{name}.toml", env!("CARGO_MANIFEST_DIR"));
     let text = std::fs::read_to_string(path).expect("the script is there");
-    Script::parse(&text).unwrap_or_else(|error| panic!("{name}: {error}"))
+    // The built-in invariants must find the bugs without the help of expectations.
+    tidings_sim::Scenario::parse(&text).unwrap_or_else(|error| panic!("{name}: {error}")).script
 }
 
 /// A script that leads to where the invariant is broken.

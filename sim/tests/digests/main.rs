@@ -2,8 +2,8 @@
 //!
 //! WebAssembly has no standard output, so `print.mjs` calls the two exported functions instead of `main`.
 
+use tidings_sim::Scenario;
 use tidings_sim::federation::{self, FederationScript};
-use tidings_sim::{Script, run};
 
 const SCRIPTS: [&str; 6] = [
     include_str!("../../scripts/accidents.toml"),
@@ -25,7 +25,7 @@ extern "C" fn run_count() -> usize {
 extern "C" fn run_digest(index: usize) -> u64 {
     let seed = (index % SEEDS) as u64;
     let outcome = match SCRIPTS.get(index / SEEDS) {
-        Some(script) => run::run(&Script::parse(script).unwrap(), seed),
+        Some(script) => Scenario::parse(script).unwrap().run(seed),
         None => federation::run(&FederationScript::parse(DATACENTERS).unwrap(), seed).0,
     };
     assert!(outcome.violation.is_none(), "run {index}: {:?}", outcome.violation);

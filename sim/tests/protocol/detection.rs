@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tidings_core::{Command, Decision, MemberEventKind, State, Status};
 use tidings_sim::run::run_watched;
-use tidings_sim::{Cluster, FaultKind, HostId, Pick, RestartMode, Script, each_seed};
+use tidings_sim::{Cluster, FaultKind, HostId, Pick, RestartMode, Scenario, each_seed};
 
 use crate::protocol::fail::decisions;
 use crate::protocol::{assert_never_reported, draw, ms, node, secs};
@@ -182,7 +182,7 @@ fn a_member_that_announces_a_restart_and_stays_down_fails() {
 fn invariants_hold_where_firewalls_reject() {
     let scripts = [include_str!("../../scripts/mixed.toml"), include_str!("../../scripts/partition.toml")];
     each_seed(0..6, |seed| {
-        for script in scripts.map(|text| Script::parse(text).unwrap()) {
+        for script in scripts.map(|text| Scenario::parse(text).unwrap().script) {
             let outcome = run_watched(&script, seed, |cluster| _ = cluster.reject_connections(), |_| {});
             assert_eq!(outcome.violation, None, "{}", script.name);
         }
