@@ -69,7 +69,7 @@ const AGENT: [(&str, &[&str]); 4] = [
 
 const SIM: Rules = Rules {
     layers: &[
-        "cli",
+        "actor_test cli",
         "explain federation measure shrink",
         "paper report trace",
         "run",

@@ -302,6 +302,7 @@
 #![cfg_attr(not(feature = "cli"), allow(dead_code))]
 
 mod actor;
+mod actor_test;
 pub mod build;
 pub mod check;
 #[cfg(feature = "cli")]
@@ -344,6 +345,7 @@ mod workload;
 mod world;
 
 pub use crate::actor::ActorRider;
+pub use crate::actor_test::ActorTest;
 pub use crate::check::Checks;
 pub use crate::digest::Digest;
 pub use crate::faults::{

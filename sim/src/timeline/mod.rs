@@ -7,7 +7,7 @@ use std::fmt;
 
 use tidings_core::Time;
 
-pub(crate) use self::recorder::{ActorStep, HistoryCheck, TimelineRecorder, shorten};
+pub(crate) use self::recorder::{ActorStep, FAILURE_ENTRIES, HistoryCheck, TimelineRecorder, shorten};
 use crate::net::HostId;
 
 /// A chronological log of what the [actors](tidings_core::actor::Actor) (your application's state machines) did in a

@@ -17,7 +17,7 @@ use crate::net::stream::StreamName;
 
 const ENTRIES_MAX: usize = 10_000;
 /// Number of entries that a failed test prints.
-const FAILURE_ENTRIES: usize = 40;
+pub(crate) const FAILURE_ENTRIES: usize = 40;
 /// Maximum bytes shown of a call, a reply, a command or a log line.
 const TEXT_MAX: usize = 300;
 /// Maximum bytes shown of a body, a storage key or a stored value.

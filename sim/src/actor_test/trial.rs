@@ -1,0 +1,191 @@
+//! Runs one seed of an [`ActorTest`], and shrinks it if it fails.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::Duration;
+
+use tidings_core::{Actor, Time};
+
+use super::ActorTest;
+use crate::actor::ActorRider;
+use crate::harness::cluster::Cluster;
+use crate::net::HostId;
+use crate::report::{Recorder, Report};
+use crate::rng::{Purpose, SeededRng};
+use crate::run::{Coverage, broke_down, end_fault_phase, finish_expectations};
+use crate::script::{Scenario, Script};
+use crate::shrink::{Target, drop_chunks, shrink_among};
+use crate::timeline::FAILURE_ENTRIES;
+use crate::watch::Violation;
+
+/// How long calls continue after the faults, and how long the last call has for its reply.
+const TAIL: Duration = Duration::from_secs(5);
+/// The chance that a call closely follows the previous one, so that the two race.
+const BURST: f64 = 0.5;
+/// The RNG stream of the calls, which no task of a script uses.
+const STREAM: u64 = u64::MAX - 1;
+/// Maximum number of simulations for shrinking.
+const RUNS_MAX: u32 = 2000;
+
+#[derive(Clone)]
+struct PlannedCall<C> {
+    at: Time,
+    host: HostId,
+    call: C,
+}
+
+/// A finished run.
+pub(super) struct Trial<A: Actor> {
+    cluster: Cluster<ActorRider<A>>,
+    pub(super) result: Result<(), Violation>,
+    pub(super) coverage: Coverage,
+}
+
+impl<A: Actor> Trial<A> {
+    pub(super) fn has_outcomes(&self) -> bool {
+        let timeline = self.cluster.world.timeline.as_ref();
+        timeline.is_some_and(|it| {
+            it.last_history_check().map_or(it.reply_count() > 0, |check| check.has_outcomes)
+        })
+    }
+}
+
+impl<A: Actor<Call: Clone, CallReply: Clone>> ActorTest<A> {
+    pub(super) fn run_seed(&self, seed: u64) -> Trial<A> {
+        let scenario = self.scenario.expand(seed);
+        self.trial(&scenario, seed, &self.plan_calls(&scenario.script, seed), None)
+    }
+
+    fn plan_calls(&self, script: &Script, seed: u64) -> Vec<PlannedCall<A::Call>> {
+        let (mut calls, mut at) = (Vec::new(), Duration::ZERO);
+        loop {
+            let number = calls.len() as u64 + 1;
+            let mut rng = SeededRng::of(seed, Purpose::Work, STREAM).part(number);
+            let longest = if rng.chance(BURST) {
+                self.interval / 25
+            } else {
+                self.interval.mul_f64(2.0 / (1.0 - BURST))
+            };
+            at += rng.between(Duration::ZERO, longest);
+            if at > script.time + TAIL {
+                return calls;
+            }
+            calls.push(PlannedCall {
+                at: Time::ZERO + at,
+                host: rng.index(script.members),
+                call: (self.make_call)(&mut rng, number),
+            });
+        }
+    }
+
+    fn trial(
+        &self,
+        scenario: &Scenario,
+        seed: u64,
+        calls: &[PlannedCall<A::Call>],
+        recorder: Option<&Recorder>,
+    ) -> Trial<A> {
+        let mut cluster = scenario.start(seed, &*self.prepare);
+        cluster.record_history();
+        recorder.into_iter().for_each(|recorder| recorder.attach(&mut cluster));
+        let end = Time::ZERO + scenario.script.time;
+        let (during, after) = calls.split_at(calls.partition_point(|call| call.at <= end));
+        let result = catch_unwind(AssertUnwindSafe(|| {
+            make_calls(&mut cluster, during)?;
+            cluster.try_run(end.since(cluster.now()))?;
+            end_fault_phase(&mut cluster, &scenario.script);
+            make_calls(&mut cluster, after)?;
+            cluster.try_run(TAIL)?;
+            finish_expectations(&mut cluster)?;
+            (self.check)(&cluster)
+        }));
+        let result = result.unwrap_or_else(|panicked| Err(broke_down(cluster.now(), panicked.as_ref())));
+        Trial { coverage: Coverage::of(&cluster, &scenario.script, Default::default()), cluster, result }
+    }
+
+    /// Shrinks a failed seed, writes the report, and returns the test's failure message.
+    pub(super) fn explain(&self, seed: u64, command: &str) -> String {
+        let unstable = || {
+            format!(
+                "seed {seed} failed, but passed when it was repeated, so the actor or the test is not deterministic"
+            )
+        };
+        let Trial { result: Err(first), coverage, .. } = self.run_seed(seed) else { return unstable() };
+        let (target, mut script) = (Target::of(&self.scenario, &coverage), self.scenario.script.expand(seed));
+        let mut calls = self.plan_calls(&script, seed);
+        let (all_calls, all_faults) = (calls.len(), script.fault.len());
+        self.shrink(seed, (&target, &first), &mut script, &mut calls);
+        let (scenario, recorder) = (target.with(&script), Recorder::new());
+        let Trial { cluster, result: Err(found), .. } = self.trial(&scenario, seed, &calls, Some(&recorder))
+        else {
+            return unstable();
+        };
+        let mut text = format!(
+            "seed {seed} failed: {found}\n\nshrunk to {} of {all_calls} calls, and {} of {all_faults} faults:\n{}\n{}\nto reproduce: {command}",
+            calls.len(),
+            script.fault.len(),
+            scenario.to_text(),
+            cluster.timeline().until(found.at).last(FAILURE_ENTRIES),
+        );
+        if let Some(path) = &self.report {
+            let report = Report {
+                violation: Some(found),
+                command: command.into(),
+                ..recorder.report(&script.name, &cluster)
+            };
+            text += &format!(
+                "\n{}",
+                report.write_html(path).err().unwrap_or_else(|| format!("report: {}", path.display()))
+            );
+        }
+        text
+    }
+
+    /// Removes calls and shrinks the script in turn, since each can make room for the other. The number of members
+    /// stays the same, because actors often depend on it.
+    fn shrink(
+        &self,
+        seed: u64,
+        (target, first): (&Target, &Violation),
+        script: &mut Script,
+        calls: &mut Vec<PlannedCall<A::Call>>,
+    ) {
+        let (mut runs_left, members) = (RUNS_MAX, script.members);
+        let mut fails = |script: &Script, calls: &[_]| {
+            runs_left = runs_left.checked_sub(1)?;
+            let Trial { result, coverage, .. } = self.trial(&target.with(script), seed, calls, None);
+            result
+                .err()
+                .filter(|found| found.invariant == first.invariant && target.has_same_reason(&coverage))
+        };
+        let earlier = calls.partition_point(|call| call.at <= first.at);
+        if fails(script, &calls[..earlier]).is_some() {
+            calls.truncate(earlier);
+        }
+        loop {
+            let has_fewer_calls = drop_chunks(calls.len(), |chunk| {
+                let fewer = [&calls[..chunk.start], &calls[chunk.end..]].concat();
+                fails(script, &fewer).map(|_| *calls = fewer).is_some()
+            });
+            let is_allowed = |it: &Script| it.members == members && target.allows(it);
+            let Some(shrunk) =
+                shrink_among(script.clone(), RUNS_MAX / 8, &is_allowed, &mut |it| fails(it, calls))
+            else {
+                return;
+            };
+            if std::mem::replace(script, shrunk.script).to_text() == script.to_text() && !has_fewer_calls {
+                return;
+            }
+        }
+    }
+}
+
+fn make_calls<A: Actor<Call: Clone>>(
+    cluster: &mut Cluster<ActorRider<A>>,
+    calls: &[PlannedCall<A::Call>],
+) -> Result<(), Violation> {
+    for PlannedCall { at, host, call } in calls {
+        cluster.try_run(at.since(cluster.now()))?;
+        cluster.call(*host, call.clone());
+    }
+    Ok(())
+}

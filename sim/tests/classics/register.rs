@@ -1,0 +1,95 @@
+//! A register on a majority of three members. A call first reads a majority, and then writes to a majority.
+
+use std::collections::BTreeMap;
+
+use tidings_core::actor::{CallId, RequestId, Token};
+
+use crate::service::{Call, Cx, MEMBERS, Service, TIMEOUT, encode, load, save};
+
+/// Values are unique, and below this number. A version ends in its value, so versions are unique too.
+const VALUES: u64 = 1000;
+
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Bug {
+    SkipsWriteBack,
+    UsesTwoKeys,
+    AcknowledgesFirst,
+}
+
+pub(crate) struct Register {
+    bug: Option<Bug>,
+    rounds: BTreeMap<CallId, Round>,
+}
+
+struct Round {
+    /// `None` in the second round.
+    call: Option<Call>,
+    /// A version and a value.
+    newest: [u64; 2],
+    awaited: Vec<Token>,
+    responses: usize,
+}
+
+impl Register {
+    pub(crate) const fn new(bug: Option<Bug>) -> Self {
+        Register { bug, rounds: BTreeMap::new() }
+    }
+
+    fn start_round(&mut self, cx: &mut Cx<'_>, id: CallId, call: Option<Call>, newest: [u64; 2]) {
+        let body = encode(if call.is_some() { &[] } else { &newest });
+        let awaited = MEMBERS.map(|member| cx.request(member, body.clone(), TIMEOUT)).into();
+        self.rounds.insert(id, Round { call, newest, awaited, responses: 0 });
+    }
+}
+
+impl Service for Register {
+    fn on_call(&mut self, cx: &mut Cx<'_>, id: CallId, call: Call) {
+        self.start_round(cx, id, Some(call), [0, 0]);
+    }
+
+    fn on_request(&mut self, cx: &mut Cx<'_>, id: RequestId, body: &[u64]) {
+        let stored = match self.bug {
+            Some(Bug::UsesTwoKeys) => ["version", "value"].map(|key| load::<1>(cx, key)[0]),
+            _ => load(cx, "register"),
+        };
+        match self.bug {
+            _ if body.is_empty() => return cx.respond(id, encode(&stored)),
+            _ if body[0] <= stored[0] => {}
+            Some(Bug::AcknowledgesFirst) => {
+                cx.respond(id, "");
+                return save(cx, "register", body);
+            }
+            Some(Bug::UsesTwoKeys) => {
+                save(cx, "version", &body[..1]);
+                save(cx, "value", &body[1..]);
+            }
+            _ => save(cx, "register", body),
+        }
+        cx.respond(id, "");
+    }
+
+    fn on_response(&mut self, cx: &mut Cx<'_>, request: Token, body: Option<&[u64]>) {
+        let Some((&id, round)) = self.rounds.iter_mut().find(|(_, it)| it.awaited.contains(&request)) else {
+            return;
+        };
+        round.awaited.retain(|it| *it != request);
+        round.responses += usize::from(body.is_some());
+        if let Some(&[version, value]) = body
+            && version > round.newest[0]
+        {
+            round.newest = [version, value];
+        }
+        if round.responses < 2 && !round.awaited.is_empty() {
+            return;
+        }
+        let Round { call, newest, responses, .. } = self.rounds.remove(&id).unwrap();
+        match call {
+            _ if responses < 2 => cx.reply(id, None),
+            Some(Call::Write(value)) => {
+                self.start_round(cx, id, None, [(newest[0] / VALUES + 1) * VALUES + value, value])
+            }
+            Some(_) if self.bug != Some(Bug::SkipsWriteBack) => self.start_round(cx, id, None, newest),
+            _ => cx.reply(id, Some(newest[1])),
+        }
+    }
+}
