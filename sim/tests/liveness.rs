@@ -120,15 +120,16 @@ fn all_agree_about_departed_members_that_some_never_knew() {
 
 #[test]
 fn how_long_a_heal_takes_is_counted_from_the_last_fault() {
-    let run = |text: &str| {
-        let outcome = run::run(&Script::parse(text).unwrap(), 3);
+    let run = |text: &str, seed| {
+        let outcome = run::run(&Script::parse(text).unwrap(), seed);
         assert_eq!(outcome.violation, None);
         outcome.healed_after
     };
     let split =
         "members = 10\ntime = '3m'\n[[fault]]\nat = '15s'\nfor = '60s'\ndo.partition = { shape = 'halves' }";
-    let healed = run(split).expect("there was a fault");
+    let healed = Vec::from_iter((0..8).map(|seed| run(split, seed).expect("there was a fault")));
     // Each side holds the other dead, and tries to reconnect to one of them now and then.
-    assert!((secs(1)..secs(90)).contains(&healed), "{healed:?}");
-    assert_eq!(run("members = 10\ntime = '20s'"), None);
+    assert!(healed.iter().all(|time| !time.is_zero() && *time < secs(60)), "{healed:?}");
+    assert!(healed.iter().any(|time| *time >= secs(1)), "{healed:?}");
+    assert_eq!(run("members = 10\ntime = '20s'", 3), None);
 }

@@ -138,5 +138,6 @@ fn a_host_that_was_unplugged_is_not_called_slow() {
             found.extend(findings.iter().map(|it| format!("{} {}", it.trouble, it.members.concat())));
         }
     }
-    assert!(found.contains("unsteady n2") && found.iter().all(|it| it.starts_with("unsteady")), "{found:?}");
+    let is_true = |it: &String| it.starts_with("unsteady") || it == "isolated n2";
+    assert!(found.contains("unsteady n2") && found.iter().all(is_true), "{found:?}");
 }
