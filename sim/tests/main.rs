@@ -18,6 +18,7 @@ mod properties;
 mod protocol;
 mod replace;
 mod report;
+mod scenarios;
 mod shrink;
 mod store;
 mod story;

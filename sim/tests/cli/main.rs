@@ -1,6 +1,7 @@
 //! The command line, as people and machines use it.
 
 mod statistics;
+mod strict;
 mod traces;
 
 use std::path::PathBuf;

@@ -1,0 +1,93 @@
+//! Scripts that test nothing, and the output for an unmet expectation.
+
+use crate::{file, script, sim, text};
+
+#[test]
+fn a_script_that_tests_nothing_warns_and_fails_only_if_strict() {
+    for (lines, warning) in [
+        ("", "nothing happened"),
+        ("random = { groups = ['process', 'partitions'] }", "set `random.faults`"),
+        (
+            "[[fault]]; at = '20s'; do.partition = { shape = 'halves' }",
+            "line 3: fault `partition` never fired",
+        ),
+        ("[[fault]]; at = '1s'; do.loss = { rate = 0.0 }", "`loss` never fired"),
+        ("[[fault]]; at = '1s'; do.block = { links = { from = [1], to = [1] } }", "`block` never fired"),
+        ("[[fault]]; at = '1s'; do.crash-at = { members = [1], moment = 'leave' }", "`crash-at` never fired"),
+        ("[[fault]]; at = '1s'; do.slow-disk = { members = [1], write = '1s' }", "`slow-disk` never fired"),
+        (
+            "[[fault]]; at = '1s'; do.crash-at-write = { members = [1], down = '1s' }",
+            "`crash-at-write` never fired",
+        ),
+        ("[[fault]]; at = '0s'; do.crash = { members = 'all', return = 'never' }", "fewer than two members"),
+        (
+            "[registry]; [[work]]; at = '1s'; do.registry.register = { members = [0], service = 'web', ttl = '9s' }; \
+             [[work]]; at = '2s'; do.registry.refresh = { members = [0], service = 'wbe' }",
+            "line 7: task `refresh` never succeeded",
+        ),
+        (
+            "[[expect]]; within = '1s'; eventually.membership = { members = [0], status = 'alive' }",
+            "already met",
+        ),
+    ] {
+        let path = file("empty.toml", &format!("members = 4; time = '20s'; {lines}").replace("; ", "\n"));
+        let path = path.to_str().unwrap();
+        for (args, code) in [
+            (&["check", path, "--seeds", "0..2"][..], 0),
+            (&["check", path, "--seeds", "0..2", "--strict"], 1),
+            (&["run", path, "--strict"], 1),
+        ] {
+            let done = sim(args);
+            let error = text(&done.stderr);
+            assert!(done.status.code() == Some(code) && error.contains(warning), "{lines}: {error}");
+        }
+    }
+}
+
+#[test]
+fn a_cluster_gets_no_hidden_help_to_recover() {
+    for lines in [
+        "quiet = '1ms'; [[fault]]; at = '1s'; do.partition = { shape = 'halves' }",
+        "[[fault]]; at = '1s'; for = '1s'; do.restart-alone = { members = 'all' }",
+    ] {
+        let path = file("unaided.toml", &format!("members = 6; time = '40s'; {lines}").replace("; ", "\n"));
+        let done = sim(&["run", path.to_str().unwrap()]);
+        assert!(!done.status.success() && text(&done.stdout).contains("L2 convergence"), "{lines}: {done:?}");
+    }
+}
+
+#[test]
+fn disk_faults_fire_when_members_write() {
+    for fault in [
+        "slow-disk = { members = [0], write = '1s' }",
+        "crash-at-write = { members = [0], down = '1s', power_loss = true }",
+        "crash-at-reply = { members = [0], down = '1s' }",
+    ] {
+        let lines = format!(
+            "members = 3; time = '10s'; registry.durable = true; [[fault]]; at = '1s'; do.{fault}; \
+             [[work]]; at = '2s'; do.registry.register = {{ members = 'all', service = 'web' }}"
+        );
+        let path = file("disk.toml", &lines.replace("; ", "\n"));
+        let done = sim(&["check", path.to_str().unwrap(), "--seeds", "0..5", "--strict"]);
+        assert!(done.status.success() && text(&done.stderr).contains("fired in 5 of 5 seeds"), "{done:?}");
+    }
+}
+
+#[test]
+fn a_missed_deadline_is_explained_and_survives_shrinking() {
+    let zones = std::fs::read_to_string(script("zones")).unwrap();
+    let path = file("deadline.toml", &zones.replace("within = \"20s\"", "within = \"3s\""));
+    let (path, report) = (path.to_str().unwrap(), file("deadline.html", ""));
+    let reason = "as passing (actually running, but cut off)";
+    let out = text(&sim(&["run", path, "--report", report.to_str().unwrap()]).stdout);
+    for part in ["deadline.toml, line 20", "n0, n1, n3, n4, n6 and n7 saw", reason, "met only after"] {
+        assert!(out.contains(part), "{out}");
+    }
+    let html = std::fs::read_to_string(report).unwrap();
+    assert!(html.contains("Sequence diagram") && html.contains("Services"));
+
+    let shrunk = text(&sim(&["shrink", path, "--seed", "1"]).stdout);
+    assert!(shrunk.contains("do.partition") && shrunk.matches("[[expect]]").count() == 1, "{shrunk}");
+    let done = sim(&["run", file("shrunk-deadline.toml", &shrunk).to_str().unwrap()]);
+    assert!(text(&done.stdout).contains(reason), "{shrunk}\n{done:?}");
+}
