@@ -73,6 +73,7 @@
 //!
 //! ```
 //! use std::time::Duration;
+//! use tidings_core::Status;
 //! use tidings_sim::{Cluster, each_seed};
 //!
 //! # /*
@@ -81,8 +82,10 @@
 //! fn a_restarted_member_is_back_within_a_minute() {
 //!     each_seed(0..10, |seed| {
 //!         let mut cluster = Cluster::lan(6).seed(seed).start();
-//!         cluster.crash(3).run(Duration::from_secs(20)).restart(3);
-//!         cluster.eventually(Duration::from_secs(60), |c| c.converged());
+//!         cluster.crash(3).run(Duration::from_secs(20));
+//!         cluster.assert(|c| c.all_hold(3, Some(Status::Failed)));
+//!         cluster.restart(3);
+//!         cluster.eventually(Duration::from_secs(60), |c| c.all_hold(3, Some(Status::Alive)));
 //!     });
 //! }
 //! # a_restarted_member_is_back_within_a_minute();
@@ -172,15 +175,16 @@
 //!                 assert!((confirmed..=n).contains(hits));
 //!             }
 //!         }
+//!         assert!(confirmed > 1, "too few hits were confirmed to check anything");
 //!     });
 //! }
 //! # no_confirmed_hit_is_lost();
 //! ```
 //!
 //! If you remove the `size` check from `owner`, the test fails, because a member that has just restarted knows only
-//! itself and assumes that it owns every page. To test actors against the random faults that a script generates, use
-//! [`Script::start_with`] or [`run::run_with`]. To minimize a failing script, use [`shrink::shrink_with`].
-//! `examples/lease.rs` demonstrates this workflow by testing an exclusive lease.
+//! itself and assumes that it owns every page. [`ActorTest`] generates random calls and faults for you, and shrinks a
+//! failure. To drive the actors yourself, use [`Script::start_with`] and [`shrink::shrink_with`], as `examples/lease.rs`
+//! does.
 //!
 //! A test that fails prints a [`Timeline`] of what the actors did. The [`history`] module checks that their replies are
 //! linearizable, and [`Sometimes`] asserts that the test reaches the cases that it was written for.
@@ -236,7 +240,8 @@
 //!
 //! A script describes a run as text. You can write a script by hand, generate one from a seed ([`Script::expand`]) or
 //! record one from a test ([`Cluster::script`]). Each fault has its own stream of random numbers, so removing one fault
-//! does not change the random choices of the others.
+//! does not change the random choices of the others. A [`Scenario`] is a script that can also have expectations, and the
+//! agent's profiles and timings.
 //!
 //! ```
 //! use tidings_core::Time;

@@ -35,7 +35,8 @@ impl<R: Rider> World<R> {
     /// let mut cluster = Cluster::lan(3).start();
     /// let packets = cluster.capture();
     /// cluster.run(Duration::from_secs(5));
-    /// assert!(packets.take().iter().all(|packet| packet.payload.len() < 1500));
+    /// let largest = packets.take().iter().map(|packet| packet.payload.len()).max();
+    /// assert!(largest.is_some_and(|bytes| bytes < 1500));
     /// ```
     pub fn capture(&mut self) -> Rc<RefCell<Vec<Packet>>> {
         self.collect(|at, from, output| match output {

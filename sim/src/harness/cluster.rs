@@ -34,7 +34,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// cluster.crash(3);
 /// cluster.eventually(secs(60), |c| c.all_hold(3, Some(Status::Failed)));
 /// cluster.restart(3);
-/// cluster.eventually(secs(30), |c| c.converged());
+/// cluster.eventually(secs(30), |c| c.all_hold(3, Some(Status::Alive)));
 /// ```
 ///
 /// Every call takes effect at the current virtual time; time passes only in [`run`](Self::run) and

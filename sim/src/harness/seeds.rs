@@ -41,7 +41,8 @@ thread_local! {
 ///
 /// each_seed(0..5, |seed| {
 ///     let mut cluster = Cluster::lan(5).seed(seed).start();
-///     cluster.loss(0.05).run(Duration::from_secs(30)).assert(|c| c.converged());
+///     cluster.loss(0.05).event(0, "deploy", b"v2");
+///     cluster.eventually(Duration::from_secs(10), |c| c.user_events(4, "deploy").len() == 1);
 /// });
 /// ```
 ///
@@ -62,7 +63,8 @@ pub fn each_seed(seeds: Range<u64>, test: impl FnMut(u64)) {
 ///
 /// each_seed_parallel(0..8, |seed| {
 ///     let mut cluster = Cluster::lan(5).seed(seed).start();
-///     cluster.loss(0.05).run(Duration::from_secs(30)).assert(|c| c.converged());
+///     cluster.loss(0.05).event(0, "deploy", b"v2");
+///     cluster.eventually(Duration::from_secs(10), |c| c.user_events(4, "deploy").len() == 1);
 /// });
 /// ```
 ///
