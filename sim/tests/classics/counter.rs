@@ -4,16 +4,18 @@ use std::collections::BTreeMap;
 
 use tidings_core::actor::{CallId, RequestId, Token};
 
+use crate::bug::Bug;
 use crate::service::{Call, Cx, MEMBERS, Service, TIMEOUT, encode, load, save};
 
 const ATTEMPTS: u32 = 4;
 
 #[derive(Default)]
 pub(crate) struct Counter {
-    /// The bug: a retry gets a new ID, so it can be counted twice.
-    pub(crate) renumbers_retries: bool,
+    pub(crate) bug: Option<Bug>,
     /// The call, the increment's ID and the number of the attempt.
     pub(crate) requests: BTreeMap<Token, (CallId, u64, u32)>,
+    /// The count after each increment, if that is not saved.
+    pub(crate) results: BTreeMap<u64, u64>,
 }
 
 impl Counter {
@@ -30,6 +32,14 @@ impl Service for Counter {
     }
 
     fn on_request(&mut self, cx: &mut Cx<'_>, id: RequestId, body: &[u64]) {
+        if self.bug == Some(Bug::ForgetsRequests) {
+            let count = *self.results.entry(body[0]).or_insert_with(|| {
+                let next = load::<1>(cx, "count")[0] + 1;
+                save(cx, "count", &[next]);
+                next
+            });
+            return cx.respond(id, encode(&[count]));
+        }
         let (key, next) = (encode(body), cx.storage().len() as u64 + 1);
         if load(cx, &key) == [0] {
             save(cx, &key, &[next]);
@@ -40,9 +50,12 @@ impl Service for Counter {
     fn on_response(&mut self, cx: &mut Cx<'_>, request: Token, body: Option<&[u64]>) {
         let (call, increment, attempt) = self.requests.remove(&request).unwrap();
         match body {
-            None if attempt < ATTEMPTS => {
-                self.send(cx, call, (!self.renumbers_retries).then_some(increment), attempt + 1)
-            }
+            None if attempt < ATTEMPTS => self.send(
+                cx,
+                call,
+                (self.bug != Some(Bug::RenumbersRetries)).then_some(increment),
+                attempt + 1,
+            ),
             _ => cx.reply(call, body.map(|count| count[0])),
         }
     }

@@ -4,17 +4,11 @@ use std::collections::BTreeMap;
 
 use tidings_core::actor::{CallId, RequestId, Token};
 
+use crate::bug::Bug;
 use crate::service::{Call, Cx, MEMBERS, Service, TIMEOUT, encode, load, save};
 
 /// Values are unique, and below this number. A version ends in its value, so versions are unique too.
 const VALUES: u64 = 1000;
-
-#[derive(Clone, Copy, PartialEq)]
-pub(crate) enum Bug {
-    SkipsWriteBack,
-    UsesTwoKeys,
-    AcknowledgesFirst,
-}
 
 pub(crate) struct Register {
     bug: Option<Bug>,
@@ -54,7 +48,7 @@ impl Service for Register {
         };
         match self.bug {
             _ if body.is_empty() => return cx.respond(id, encode(&stored)),
-            _ if body[0] <= stored[0] => {}
+            _ if body[0] <= stored[0] && self.bug != Some(Bug::OverwritesNewer) => {}
             Some(Bug::AcknowledgesFirst) => {
                 cx.respond(id, "");
                 return save(cx, "register", body);
@@ -73,7 +67,7 @@ impl Service for Register {
             return;
         };
         round.awaited.retain(|it| *it != request);
-        round.responses += usize::from(body.is_some());
+        round.responses += usize::from(body.is_some() || self.bug == Some(Bug::CountsFailures));
         if let Some(&[version, value]) = body
             && version > round.newest[0]
         {
@@ -86,7 +80,8 @@ impl Service for Register {
         match call {
             _ if responses < 2 => cx.reply(id, None),
             Some(Call::Write(value)) => {
-                self.start_round(cx, id, None, [(newest[0] / VALUES + 1) * VALUES + value, value])
+                let tiebreaker = if self.bug == Some(Bug::TiesVersions) { 0 } else { value };
+                self.start_round(cx, id, None, [(newest[0] / VALUES + 1) * VALUES + tiebreaker, value])
             }
             Some(_) if self.bug != Some(Bug::SkipsWriteBack) => self.start_round(cx, id, None, newest),
             _ => cx.reply(id, Some(newest[1])),
