@@ -150,7 +150,7 @@ impl Seen {
             Self::Member(status) => format!("saw {subjects} as {}", word(status)),
             Self::Instance(status) => format!("saw the service on {subjects} as {}", word(status)),
             Self::Service { instances, healthy } => {
-                format!("saw {healthy} of {instances} instances as healthy")
+                format!("saw {instances} registered and {healthy} healthy instances")
             }
             Self::Events(count) => format!("received {count}"),
         }

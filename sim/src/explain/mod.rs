@@ -115,6 +115,8 @@ pub(crate) fn explain_scenario<R: Rider>(
     let history = Rc::new(RefCell::new(MemberHistory::new(about)));
     let watching = history.clone();
     let mut end = Time::ZERO;
+    // A missed deadline must not end the run, because the late event is often the one to explain.
+    let scenario = Scenario { expect: Vec::new(), ..scenario.clone() };
     // The outcome is ignored: the run stops after `at`, so it never reaches a later violation.
     let _ = scenario.run_once(
         seed,

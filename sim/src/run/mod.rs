@@ -226,22 +226,28 @@ impl Scenario {
             }
             None => vec!["unavailable: rerunning the seed produced no violation".into()],
         };
-        if let Some((index, _)) = run.coverage.failed_expectation()
-            && let Some(within) = self.expect[index].within
-        {
-            let mut patient = self.only_expecting(index);
-            patient.expect[0].within = Some(within + OVERTIME);
-            match patient.run_once(seed, &prepare, |_| {}, |_| {}).coverage.findings[0] {
-                Finding::Reached(time) => {
-                    violation.what += &format!("\nthe expectation was met only after {time:.2?}")
-                }
-                Finding::Failed(_) => {
-                    violation.what += &format!("\nthe expectation was still not met {OVERTIME:?} later")
-                }
-                _ => {}
+        match self.run_overtime(seed, &prepare, &run.coverage) {
+            Some(Finding::Reached(time)) => {
+                violation.what += &format!("\nreaching that state took {time:.2?}")
             }
+            Some(Finding::Failed(_)) => {
+                violation.what += &format!("\nthe expectation was still not met {OVERTIME:?} later")
+            }
+            _ => {}
         }
         run
+    }
+
+    /// If a run has missed a deadline, repeats it with a much later one.
+    pub(crate) fn run_overtime<R: Rider>(
+        &self,
+        seed: u64,
+        prepare: impl Fn(Plan) -> Plan<R>,
+        failed: &Coverage,
+    ) -> Option<Finding> {
+        let mut patient = self.only_expecting(failed.failed_expectation()?.0);
+        *patient.expect[0].within.as_mut()? += OVERTIME;
+        patient.run_once(seed, prepare, |_| {}, |_| {}).coverage.findings.pop()
     }
 
     pub(crate) fn only_expecting(&self, index: usize) -> Scenario {

@@ -24,7 +24,7 @@ use std::time::Duration;
 
 use tidings_core::Time;
 
-use crate::expect::Reason;
+use crate::expect::{Finding, Reason};
 use crate::harness::cluster::Cluster;
 use crate::run::Coverage;
 use crate::script::{NetSettings, Scenario, Script, Settings};
@@ -118,14 +118,22 @@ pub(crate) fn shrink_scenario(
     on_run: impl Fn(),
 ) -> Option<(Scenario, Shrunk)> {
     let run = |scenario: &Scenario| scenario.run_once(seed, |plan| plan, |_| on_run(), |_| {});
-    let target = Target::of(scenario, &run(scenario).coverage);
+    // A state that is reached late must still be reached, or a longer deadline would not fix the shrunk script.
+    let is_late = |scenario: &Scenario, failed: &Coverage| {
+        matches!(scenario.run_overtime(seed, |plan| plan, failed), Some(Finding::Reached(_)))
+    };
+    let first = run(scenario).coverage;
+    let (target, was_late) = (Target::of(scenario, &first), is_late(scenario, &first));
     let shrunk = shrink_among(
         scenario.script.expand(seed),
         runs_max,
         &|script| target.allows(script),
         &mut |script| {
-            let run = run(&target.with(script));
-            run.outcome.violation.filter(|_| target.has_same_reason(&run.coverage))
+            let candidate = target.with(script);
+            let run = run(&candidate);
+            run.outcome.violation.filter(|_| {
+                target.has_same_reason(&run.coverage) && is_late(&candidate, &run.coverage) == was_late
+            })
         },
     )?;
     Some((target.with(&shrunk.script), shrunk))
@@ -135,16 +143,19 @@ pub(crate) fn shrink_scenario(
 pub(crate) struct Target {
     /// The scenario, with only the expectation that has failed.
     scenario: Scenario,
-    reason: Option<Reason>,
+    /// The first reason must remain, and no new one may appear.
+    reasons: Vec<Reason>,
 }
 
 impl Target {
     pub(crate) fn of(scenario: &Scenario, failed: &Coverage) -> Self {
         match failed.failed_expectation() {
             Some((index, reasons)) => {
-                Target { scenario: scenario.only_expecting(index), reason: reasons.first().cloned() }
+                Target { scenario: scenario.only_expecting(index), reasons: reasons.to_vec() }
             }
-            None => Target { scenario: Scenario { expect: Vec::new(), ..scenario.clone() }, reason: None },
+            None => {
+                Target { scenario: Scenario { expect: Vec::new(), ..scenario.clone() }, reasons: Vec::new() }
+            }
         }
     }
 
@@ -157,9 +168,11 @@ impl Target {
     }
 
     pub(crate) fn has_same_reason(&self, run: &Coverage) -> bool {
-        self.reason
-            .as_ref()
-            .is_none_or(|reason| run.failed_expectation().is_some_and(|(_, all)| all.contains(reason)))
+        self.reasons.first().is_none_or(|reason| {
+            run.failed_expectation().is_some_and(|(_, all)| {
+                all.contains(reason) && all.iter().all(|it| self.reasons.contains(it))
+            })
+        })
     }
 }
 

@@ -80,7 +80,9 @@ fn a_missed_deadline_is_explained_and_survives_shrinking() {
     let (path, report) = (path.to_str().unwrap(), file("deadline.html", ""));
     let reason = "as passing (actually running, but cut off)";
     let out = text(&sim(&["run", path, "--report", report.to_str().unwrap()]).stdout);
-    for part in ["deadline.toml, line 20", "n0, n1, n3, n4, n6 and n7 saw", reason, "met only after"] {
+    for part in
+        ["deadline.toml, line 20", "n0, n1, n3, n4, n6 and n7 saw", reason, "reaching that state took"]
+    {
         assert!(out.contains(part), "{out}");
     }
     let html = std::fs::read_to_string(report).unwrap();
@@ -90,4 +92,9 @@ fn a_missed_deadline_is_explained_and_survives_shrinking() {
     assert!(shrunk.contains("do.partition") && shrunk.matches("[[expect]]").count() == 1, "{shrunk}");
     let done = sim(&["run", file("shrunk-deadline.toml", &shrunk).to_str().unwrap()]);
     assert!(text(&done.stdout).contains(reason), "{shrunk}\n{done:?}");
+    let fixed = file("fixed-deadline.toml", &shrunk.replace("within = \"3s\"", "within = \"20s\""));
+    assert!(sim(&["run", fixed.to_str().unwrap()]).status.success(), "{shrunk}");
+
+    let later = text(&sim(&["explain", path, "--at", "25s", "--member", "n0", "--about", "n2"]).stdout);
+    assert!(later.starts_with("At 25.000000s"), "{later}");
 }
