@@ -1,4 +1,4 @@
-//! Expectations: what a script requires its members to see (`sim/docs/scripts.md#expectations`).
+//! Expectations: what a script requires its members to see (`sim/docs/expectations.md`).
 
 mod describe;
 mod monitor;
