@@ -43,13 +43,8 @@ fn failure(test: &ActorTest<Hosted>, seeds: u64) -> String {
 
 #[test]
 fn every_bug_is_found_within_100_seeds() {
-    for (bug, mut test) in bugs() {
-        if bug == Bug::ReusesTokens {
-            // The default script misses this bug.
-            test = test.scenario(Scenario::parse(include_str!("slow-clients.toml")).unwrap());
-        }
-        assert!((0..100).any(|seed| finds_bug(&test, seed)), "{bug:?}");
-    }
+    let missed = bugs().filter(|(_, test)| !(0..100).any(|seed| finds_bug(test, seed)));
+    assert_eq!(Vec::from_iter(missed.map(|(bug, _)| bug)), []);
 }
 
 #[test]
@@ -58,6 +53,7 @@ fn detection_rates() {
     for (bug, test) in bugs() {
         let count = (0..100).filter(|seed| finds_bug(&test, *seed)).count();
         println!("{bug:?}: {count} of 100 seeds");
+        assert!(count > 0, "no seed finds {bug:?}");
     }
 }
 
