@@ -79,12 +79,12 @@ impl DataDir {
         Ok(DataDir { writer, requests, warnings, _lock: lock, _unlocked: unlocked })
     }
 
-    /// Writes until the node has stopped and its last request is done. `failed` gets the reason if that write failed.
+    /// Writes until the node has stopped and its last request is done. `saved` gets the result of that write.
     pub(crate) async fn run(
         mut self,
         runtime: impl Runtime,
         node: mpsc::UnboundedSender<Completion>,
-        failed: oneshot::Sender<String>,
+        saved: oneshot::Sender<Result<(), String>>,
     ) {
         let warn = move |text| drop(node.send(Completion::DataDirWarning(text)));
         self.warnings.drain(..).for_each(&warn);
@@ -109,9 +109,7 @@ impl DataDir {
             let Ok(dir) = written.await else { return };
             self = dir;
         }
-        if let Some(reason) = self.writer.failure.take() {
-            let _ = failed.send(reason);
-        }
+        let _ = saved.send(self.writer.failure.take().map_or(Ok(()), Err));
     }
 }
 

@@ -156,13 +156,15 @@ fn create<R: Runtime>(
     let counters = Arc::new(Counters::default());
     let (requests, requested) = mpsc::channel(REQUESTS_MAX);
     let (completer, completions) = mpsc::unbounded_channel();
-    let (failed, failure) = oneshot::channel();
-    let writes = finish_writes(runtime.clone(), unlocked, failure);
+    let (saved, last_write) = oneshot::channel();
+    let writes = finish_writes(runtime.clone(), unlocked, last_write);
     if let Some(data_dir) = data_dir {
         // No caller gets this token.
         let (token, command) = (Token(0), Command::Seek(former_members(&config.name, &options.restored)));
         feed(&mut node, Time::ZERO, Input::Command { token, command });
-        runtime.spawn(data_dir.run(runtime.clone(), completer.clone(), failed));
+        runtime.spawn(data_dir.run(runtime.clone(), completer.clone(), saved));
+    } else {
+        let _ = saved.send(Ok(()));
     }
     let (ended, ender) = EndWatcher::new();
     let (events, subscription) =

@@ -95,11 +95,11 @@ impl EndWatcher {
 const LAST_WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Waits for the writes that outlast the node's task, so that a new node can open the files at once. `unlocked` ends
-/// after them, and `failure` has the reason if the last write to the data directory failed.
+/// after them, and by then `last_write` has the result for the data directory, unless its writer was dropped.
 pub(crate) async fn finish_writes(
     runtime: impl Runtime,
     unlocked: oneshot::Receiver<()>,
-    mut failure: oneshot::Receiver<String>,
+    mut last_write: oneshot::Receiver<Result<(), String>>,
 ) -> Result<(), Error> {
     let timeout = async {
         let mut alarm = runtime.alarm();
@@ -108,7 +108,10 @@ pub(crate) async fn finish_writes(
     };
     tokio::select! {
         biased;
-        _ = unlocked => failure.try_recv().map_or(Ok(()), |reason| Err(Error::NotSaved(reason))),
+        _ = unlocked => last_write
+            .try_recv()
+            .unwrap_or_else(|_| Err("the task that writes the data directory was canceled or has panicked".into()))
+            .map_err(Error::NotSaved),
         () = timeout => Err(Error::NotSaved(format!(
             "a write has not finished within {LAST_WRITE_TIMEOUT:?}; the files stay locked until it does"
         ))),
@@ -199,6 +202,13 @@ mod tests {
         let (_hung, unlocked) = oneshot::channel();
         let result = finish_writes(Tokio::current().unwrap(), unlocked, oneshot::channel().1).await;
         assert!(result.unwrap_err().to_string().contains("has not finished within 30s"));
+    }
+
+    #[tokio::test]
+    async fn a_dropped_writer_fails_the_shutdown() {
+        let (unlocked, last_write) = (oneshot::channel().1, oneshot::channel().1);
+        let result = finish_writes(Tokio::current().unwrap(), unlocked, last_write).await;
+        assert!(matches!(result, Err(Error::NotSaved(_))), "{result:?}");
     }
 
     #[test]
