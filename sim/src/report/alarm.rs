@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use tidings_core::{Cause, Decision, Incarnation, State, Time};
+use tidings_core::{Cause, Decision, Incarnation, Node, State, Time};
 
 use super::names::Names;
 use crate::net::{HostId, Transport};
@@ -108,14 +108,20 @@ impl AlarmClassifier {
             Decision::ProbeLate { target, .. } | Decision::ProbeEnded { target, .. } => {
                 self.check_link(world, names, host, target);
             }
-            Decision::State { member, after: State::Suspect | State::Dead, incarnation, .. } => {
+            Decision::State {
+                member, after: after @ (State::Suspect | State::Dead), incarnation, ..
+            } => {
                 let Some(subject) = names.host(member) else { return };
                 let own = matches!(cause, Cause::Timer);
                 let since = if own { *entry(&mut self.probing, host) } else { now };
                 let known = self.accused.entry((subject, *incarnation)).or_insert(since);
-                // A restarted member may reuse an incarnation, so replace an accusation from before the restart.
+                // A restarted member may reuse an incarnation, so replace an accusation from before the restart. A
+                // suspicion that times out is no new accusation.
                 let life = self.began.get(subject).copied().flatten();
-                if own && life.is_some_and(|began| *known < began && began <= since) {
+                if own
+                    && *after == State::Suspect
+                    && life.is_some_and(|began| *known < began && began <= since)
+                {
                     *known = since;
                 }
             }
@@ -150,7 +156,9 @@ impl AlarmClassifier {
         };
         let (machine, reporter) = (&world.hosts()[subject], &world.hosts()[by]);
         // If the host now runs under another name, the member with this name is down.
-        let runs = machine.node().is_some() && machine.name() == about;
+        // So is one that has left, which looks like a failure if its last message overtakes its intent to leave.
+        let has_left = |node: &Node| node.members().get(about).is_some_and(|it| it.state() == State::Left);
+        let runs = machine.node().is_some_and(|node| !has_left(node)) && machine.name() == about;
         let alarm = if !runs || later(&self.began, subject) {
             Alarm::True
         } else if machine.was_hampered_since(since) {

@@ -126,3 +126,11 @@ fn invalid_expectations_are_rejected() {
         assert!(error.contains(problem) && error.contains("line 1"), "{keys}: {error}");
     }
 }
+
+/// In the first seed, a member leaves right after a restart. In the second, a suspicion ends right after one.
+#[test]
+fn a_member_that_was_really_gone_is_no_false_failure() {
+    for seed in [588, 661] {
+        assert_eq!(unmet(include_str!("../../scripts/operations.toml"), seed), None);
+    }
+}
