@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use tidings_core::{Command, Decision, MemberEventKind, State, Status};
 use tidings_sim::run::run_watched;
-use tidings_sim::{Cluster, FaultKind, HostId, Pick, RestartMode, Scenario, each_seed};
+use tidings_sim::{Checks, Cluster, FaultKind, HostId, Pick, RestartMode, Scenario, address, each_seed};
 
 use crate::protocol::fail::decisions;
-use crate::protocol::{assert_never_reported, draw, ms, node, secs};
+use crate::protocol::{assert_never_reported, draw, ms, node, secs, wire};
 
 const VICTIM: HostId = 1;
 
@@ -213,4 +213,31 @@ fn every_member_can_tell_a_crash_from_a_lost_host() {
             }
         }
     }
+}
+
+/// A closed port makes the indirect probes due at once. They still start if the suspect refutes before the timer fires.
+#[test]
+fn only_the_probe_that_hears_of_a_closed_port_is_hurried() {
+    let mut cluster = Cluster::lan(3).traced().start();
+    cluster.watch_from_now(Checks::only("M12 LHM bounds"));
+    cluster.run(secs(5)).freeze(VICTIM).freeze(2);
+    let decisions = decisions(&mut cluster);
+    let times = |is_wanted: fn(&Decision) -> bool| {
+        Vec::from_iter(decisions.borrow().iter().filter(|it| is_wanted(&it.2)).map(|it| it.0))
+    };
+    let started = || times(|it| matches!(it, Decision::ProbeStarted { .. }));
+    cluster.eventually(secs(2), |_| !started().is_empty());
+    for (suspect, witness) in [(VICTIM, 2), (2, VICTIM)] {
+        let name = format!("n{suspect}");
+        let incarnation = cluster.member(0, suspect).unwrap().incarnation();
+        let mut closed = wire::suspect(&name, incarnation.into(), &format!("n{witness}"));
+        closed[1] += 1;
+        closed.extend(b"\xa6Closed\x01");
+        let refutation = wire::alive(&name, address(suspect), (incarnation + 1).into());
+        cluster.inject(address(witness), 0, &wire::compound(&[closed, refutation]));
+        assert_eq!(cluster.member(0, suspect).unwrap().state(), State::Alive);
+    }
+    cluster.run(secs(5));
+    let late = times(|it| matches!(it, Decision::ProbeLate { .. }));
+    assert!(late[0].since(started()[0]) < ms(500) && late[1].since(started()[1]) >= ms(500), "{late:?}");
 }
