@@ -282,6 +282,7 @@
 //! let mut other = calm.fork();
 //! other.crash(2).run(Duration::from_secs(30));
 //! calm.run(Duration::from_secs(30));
+//! assert!(calm.host(2).node().is_some() && other.host(2).node().is_none());
 //! assert_ne!(calm.digest(), other.digest());
 //! ```
 //!

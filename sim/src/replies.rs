@@ -21,8 +21,8 @@ impl<R: Rider> Cluster<R> {
     /// use tidings_sim::Cluster;
     ///
     /// let mut cluster = Cluster::lan(3).start();
-    /// cluster.ask(2, Command::Leave).unwrap();
     /// assert_eq!(cluster.ask(2, Command::Leave), Ok(tidings_core::Reply::Done));
+    /// assert_eq!(cluster.status(0, 2), Some(tidings_core::Status::Left));
     /// ```
     ///
     /// # Errors

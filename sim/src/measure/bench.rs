@@ -94,7 +94,7 @@ impl Scenario {
     /// let known = Scenario::named("crash-1000").expect("it is one of SCENARIOS");
     /// let small = Scenario { members: 30, crash: 1, quiet: Duration::from_secs(2), ..known };
     /// let measured = small.measure(7, true);
-    /// assert!(measured.agreed);
+    /// assert!(measured.crash.is_some() && measured.agreed);
     /// println!("quiet {}", measured.quiet);
     /// ```
     ///

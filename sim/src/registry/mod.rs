@@ -16,9 +16,10 @@
 //! // It is no longer refreshed.
 //! cluster.eventually(secs(15), |c| c.all_hold_health(2, "web", Some(Health::Critical)));
 //!
-//! // What was confirmed is on the agent's disk.
-//! cluster.crash(2).run(secs(5)).restart(2);
-//! cluster.eventually(secs(20), |c| c.all_see("web", &[2]));
+//! // The registration is on the agent's disk, so a refresh is enough after a restart.
+//! cluster.crash(2).run(secs(5)).restart(2).run(secs(1));
+//! cluster.refresh(2, "web", Health::Passing);
+//! cluster.eventually(secs(5), |c| c.all_hold_health(2, "web", Some(Health::Passing)));
 //! ```
 
 mod actions;

@@ -60,6 +60,7 @@ impl Script {
     /// let script = Script::parse("members = 5\ntime = '30s'\nrandom = { faults = 2 }")?;
     /// let mut cluster = script.start_with(7, |plan| plan.configure(|_, config| config.tags.insert("app", "web")));
     /// assert_eq!(cluster.try_run(script.time), Ok(()));
+    /// assert_eq!(cluster.host(0).config().tags.get("app"), Some("web"));
     /// # Ok::<(), String>(())
     /// ```
     #[must_use]

@@ -31,9 +31,9 @@ const WAIT: Duration = Duration::from_secs(55);
 /// let mut seen = Discovery::with_store(store.clone()).watch("web");
 /// seen.wait_for_instances(1, Duration::from_secs(10)).await?;
 /// store.forget();
-/// // It is registered again within five seconds, and others know soon after.
-/// tokio::time::sleep(Duration::from_secs(6)).await;
-/// assert_eq!(seen.view().available().len(), 1);
+/// // It is registered again within five seconds. Check with a new watch, which has no earlier view to fall back on.
+/// let mut seen = Discovery::with_store(store.clone()).watch("web");
+/// seen.wait_for_instances(1, Duration::from_secs(6)).await?;
 /// # drop(web);
 /// # Ok(())
 /// # }
