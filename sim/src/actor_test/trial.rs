@@ -7,6 +7,7 @@ use tidings_core::{Actor, Time};
 
 use super::ActorTest;
 use crate::actor::ActorRider;
+use crate::expect::Finding;
 use crate::harness::cluster::Cluster;
 use crate::net::HostId;
 use crate::report::{Recorder, Report};
@@ -150,12 +151,21 @@ impl<A: Actor<Call: Clone, CallReply: Clone>> ActorTest<A> {
         calls: &mut Vec<PlannedCall<A::Call>>,
     ) {
         let (mut runs_left, members) = (RUNS_MAX, script.members);
+        let is_late = |scenario: &Scenario, calls: &[_], failed: &Coverage| {
+            let patient = scenario.with_overtime(failed).map(|it| self.trial(&it, seed, calls, None));
+            patient.is_some_and(|it| matches!(it.coverage.findings[..], [Finding::Reached(_)]))
+        };
+        let whole = target.with(script);
+        let was_late = is_late(&whole, calls, &self.trial(&whole, seed, calls, None).coverage);
         let mut fails = |script: &Script, calls: &[_]| {
             runs_left = runs_left.checked_sub(1)?;
-            let Trial { result, coverage, .. } = self.trial(&target.with(script), seed, calls, None);
-            result
-                .err()
-                .filter(|found| found.invariant == first.invariant && target.has_same_reason(&coverage))
+            let candidate = target.with(script);
+            let Trial { result, coverage, .. } = self.trial(&candidate, seed, calls, None);
+            result.err().filter(|found| {
+                found.invariant == first.invariant
+                    && target.has_same_reason(&coverage)
+                    && is_late(&candidate, calls, &coverage) == was_late
+            })
         };
         let earlier = calls.partition_point(|call| call.at <= first.at);
         if fails(script, &calls[..earlier]).is_some() {

@@ -245,9 +245,14 @@ impl Scenario {
         prepare: impl Fn(Plan) -> Plan<R>,
         failed: &Coverage,
     ) -> Option<Finding> {
+        self.with_overtime(failed)?.run_once(seed, prepare, |_| {}, |_| {}).coverage.findings.pop()
+    }
+
+    /// If a run has missed a deadline, returns the scenario with only that expectation, and a much later deadline.
+    pub(crate) fn with_overtime(&self, failed: &Coverage) -> Option<Scenario> {
         let mut patient = self.only_expecting(failed.failed_expectation()?.0);
         *patient.expect[0].within.as_mut()? += OVERTIME;
-        patient.run_once(seed, prepare, |_| {}, |_| {}).coverage.findings.pop()
+        Some(patient)
     }
 
     pub(crate) fn only_expecting(&self, index: usize) -> Scenario {

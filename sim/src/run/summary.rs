@@ -27,7 +27,7 @@ pub(crate) struct Coverage {
     /// The faults of the expanded script, and whether each has fired.
     faults: Vec<(FaultKind, bool)>,
     work: Vec<Result<(), Option<CommandError>>>,
-    pub(super) findings: Vec<Finding>,
+    pub(crate) findings: Vec<Finding>,
     pub(crate) invariants: Exercised,
     recovery: Recovery,
     has_riders: bool,
@@ -272,7 +272,10 @@ impl fmt::Display for Summary<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let share = |count: usize| format!("in {count} of {} seeds", self.seeds);
         for (index, fired) in self.fired.iter().enumerate() {
-            writeln!(f, "{} fired {}", self.fault(index), share(*fired))?;
+            let (fault, time) = (&self.scenario.script.fault[index], self.scenario.script.time);
+            let is_cut = fault.lasts.is_some_and(|lasts| lasts > time.saturating_sub(fault.at));
+            let remark = if is_cut && *fired > 0 { ", but ended early, at `time`" } else { "" };
+            writeln!(f, "{} fired {}{remark}", self.fault(index), share(*fired))?;
         }
         for (index, (succeeded, _)) in self.work.iter().enumerate() {
             writeln!(f, "{} succeeded {}", self.task(index), share(*succeeded))?;

@@ -12,6 +12,8 @@ use crate::service::{Call, Cx, MEMBERS, Service, TIMEOUT, encode, load, save};
 pub(crate) struct Batch {
     pub(crate) bug: Option<Bug>,
     pub(crate) writes: Vec<(RequestId, u64)>,
+    /// The last value that this process has saved.
+    pub(crate) cached: u64,
     pub(crate) calls: BTreeMap<Token, CallId>,
 }
 
@@ -23,17 +25,28 @@ impl Service for Batch {
 
     fn on_request(&mut self, cx: &mut Cx<'_>, id: RequestId, body: &[u64]) {
         let &[value] = body else {
-            let uncommitted = self.writes.last().filter(|_| self.bug == Some(Bug::ReadsUncommitted));
-            return cx.respond(id, encode(&uncommitted.map_or(load(cx, "value"), |(_, value)| [*value])));
+            let value = match (self.bug, self.writes.last()) {
+                (Some(Bug::ReadsUncommitted | Bug::AcknowledgesBuffered), Some((_, value))) => [*value],
+                (Some(Bug::SkipsRecovery), _) => [self.cached],
+                _ => load(cx, "value"),
+            };
+            return cx.respond(id, encode(&value));
         };
         if self.writes.is_empty() {
             cx.set_timer(Timer(0), Duration::from_millis(5));
         }
         self.writes.push((id, value));
+        if self.bug == Some(Bug::AcknowledgesBuffered) {
+            cx.respond(id, encode(&[value]));
+        }
     }
 
     fn on_timer(&mut self, cx: &mut Cx<'_>) {
-        save(cx, "value", &[self.writes.last().unwrap().1]);
+        self.cached = self.writes.last().unwrap().1;
+        save(cx, "value", &[self.cached]);
+        if self.bug == Some(Bug::AcknowledgesBuffered) {
+            self.writes.clear();
+        }
         self.writes.drain(..).for_each(|(id, value)| cx.respond(id, encode(&[value])));
     }
 

@@ -7,11 +7,12 @@ use crate::batch::Batch;
 use crate::chain::Chain;
 use crate::counter::Counter;
 use crate::lock::Lock;
+use crate::log::Log;
 use crate::paxos::Paxos;
 use crate::register::Register;
 use crate::service::{Call, Service};
 
-/// The defaults of `ActorTest` were tuned when the first eight existed. The others were written afterward.
+/// The defaults of `ActorTest` were tuned when the first 16 existed. The others were written afterward.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Bug {
     /// A read skips its write-back.
@@ -46,6 +47,39 @@ pub(crate) enum Bug {
     ReusesTokens,
     /// A read goes to any replica of a chain.
     ReadsAnyReplica,
+
+    /// The read quorum is too small.
+    ReadsOneReplica,
+    /// The write quorum is too small.
+    WritesOneReplica,
+    /// A late response from the first round counts toward the second.
+    MixesRounds,
+    /// A writer takes the next version from its own copy.
+    NumbersLocally,
+    /// The head of a chain acknowledges a write before it is replicated.
+    AcknowledgesAtHead,
+    /// A write succeeds although a replica has missed it.
+    SkipsFailedReplica,
+    /// Sequence numbers start over after a restart.
+    ForgetsSequence,
+    /// A write is acknowledged while it waits in a buffer.
+    AcknowledgesBuffered,
+    /// A cache is not filled from the disk after a restart.
+    SkipsRecovery,
+    /// Only a retry of the most recent request is recognized.
+    RemembersOneRequest,
+    /// A client's request IDs start over after a restart.
+    ReusesRequestIds,
+    /// A server checks that the lock is held, but not by whom.
+    IgnoresHolder,
+    /// A Paxos acceptor does not save the value that it has accepted.
+    ForgetsVotes,
+    /// Two Paxos proposers choose the same ballot.
+    SharesBallots,
+    /// A log is truncated before its snapshot is saved.
+    TruncatesFirst,
+    /// Log entries that are already in the snapshot are applied again.
+    ReplaysTwice,
 }
 
 pub(crate) struct Classic {
@@ -58,7 +92,18 @@ pub(crate) struct Classic {
 pub(crate) const REGISTER: Classic = Classic {
     service: |bug| Box::new(Register::new(bug)),
     call: read_or_write,
-    bugs: &[SkipsWriteBack, UsesTwoKeys, AcknowledgesFirst, OverwritesNewer, CountsFailures, TiesVersions],
+    bugs: &[
+        SkipsWriteBack,
+        UsesTwoKeys,
+        AcknowledgesFirst,
+        OverwritesNewer,
+        CountsFailures,
+        TiesVersions,
+        ReadsOneReplica,
+        WritesOneReplica,
+        MixesRounds,
+        NumbersLocally,
+    ],
 };
 
 pub(crate) const CLASSICS: &[Classic] = &[
@@ -66,27 +111,32 @@ pub(crate) const CLASSICS: &[Classic] = &[
     Classic {
         service: |bug| Box::new(Counter { bug, ..Counter::default() }),
         call: |_, _| Call::Increment,
-        bugs: &[RenumbersRetries, ForgetsRequests],
+        bugs: &[RenumbersRetries, ForgetsRequests, RemembersOneRequest, ReusesRequestIds],
     },
     Classic {
         service: |bug| Box::new(Chain { bug, ..Chain::default() }),
         call: read_or_write,
-        bugs: &[ReadsLocally, ReadsAnyReplica],
+        bugs: &[ReadsLocally, ReadsAnyReplica, AcknowledgesAtHead, SkipsFailedReplica, ForgetsSequence],
     },
     Classic {
         service: |bug| Box::new(Batch { bug, ..Batch::default() }),
         call: read_or_write,
-        bugs: &[ReadsUncommitted],
+        bugs: &[ReadsUncommitted, AcknowledgesBuffered, SkipsRecovery],
     },
     Classic {
         service: |bug| Box::new(Lock { bug, ..Lock::default() }),
         call: |_, _| Call::Increment,
-        bugs: &[SkipsFencing, ReusesTokens],
+        bugs: &[SkipsFencing, ReusesTokens, IgnoresHolder],
     },
     Classic {
         service: |bug| Box::new(Paxos { bug, ..Paxos::default() }),
         call: |_, _| Call::Increment,
-        bugs: &[ForgetsPromises, BreaksPromises, AdoptsLastVote],
+        bugs: &[ForgetsPromises, BreaksPromises, AdoptsLastVote, ForgetsVotes, SharesBallots],
+    },
+    Classic {
+        service: |bug| Box::new(Log { bug, ..Log::default() }),
+        call: |_, _| Call::Increment,
+        bugs: &[TruncatesFirst, ReplaysTwice],
     },
 ];
 

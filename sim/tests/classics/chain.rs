@@ -11,7 +11,9 @@ use crate::service::{Call, Cx, MEMBERS, Service, TIMEOUT, encode, load, save};
 pub(crate) struct Chain {
     pub(crate) bug: Option<Bug>,
     pub(crate) calls: BTreeMap<Token, (CallId, Call)>,
-    pub(crate) forwarded: BTreeMap<Token, RequestId>,
+    pub(crate) forwarded: BTreeMap<Token, (RequestId, u64)>,
+    /// The last sequence number, if that is not read from the disk.
+    pub(crate) sequence: u64,
 }
 
 impl Service for Chain {
@@ -30,6 +32,10 @@ impl Service for Chain {
     fn on_request(&mut self, cx: &mut Cx<'_>, id: RequestId, body: &[u64]) {
         let stored: [u64; 2] = load(cx, "copy");
         let write = match *body {
+            [value] if self.bug == Some(Bug::ForgetsSequence) => {
+                self.sequence += 1;
+                [self.sequence, value]
+            }
             [value] => [stored[0] + 1, value],
             [sequence, value] => [sequence, value],
             _ => return cx.respond(id, encode(&stored[1..])),
@@ -38,17 +44,25 @@ impl Service for Chain {
             save(cx, "copy", &write);
         }
         match MEMBERS.into_iter().find(|member| *member > cx.name()) {
-            Some(next) => _ = self.forwarded.insert(cx.request(next, encode(&write), TIMEOUT), id),
+            Some(next) if self.bug == Some(Bug::AcknowledgesAtHead) => {
+                cx.request(next, encode(&write), TIMEOUT);
+                cx.respond(id, encode(&write[1..]));
+            }
+            Some(next) => {
+                _ = self.forwarded.insert(cx.request(next, encode(&write), TIMEOUT), (id, write[1]))
+            }
             None => cx.respond(id, encode(&write[1..])),
         }
     }
 
     fn on_response(&mut self, cx: &mut Cx<'_>, request: Token, body: Option<&[u64]>) {
         match (self.forwarded.remove(&request), body) {
-            (Some(id), Some(body)) => cx.respond(id, encode(body)),
-            (Some(id), None) => cx.reject(id, "the chain is broken"),
+            (Some((id, value)), _) if body.is_some() || self.bug == Some(Bug::SkipsFailedReplica) => {
+                cx.respond(id, encode(&[value]))
+            }
+            (Some((id, _)), _) => cx.reject(id, "the chain is broken"),
             (None, _) => {
-                let (id, call) = self.calls.remove(&request).unwrap();
+                let Some((id, call)) = self.calls.remove(&request) else { return };
                 let fallback = (self.bug == Some(Bug::ReadsLocally) && call == Call::Read)
                     .then(|| load::<2>(cx, "copy")[1]);
                 cx.reply(id, body.map(|value| value[0]).or(fallback));

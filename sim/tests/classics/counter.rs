@@ -16,6 +16,8 @@ pub(crate) struct Counter {
     pub(crate) requests: BTreeMap<Token, (CallId, u64, u32)>,
     /// The count after each increment, if that is not saved.
     pub(crate) results: BTreeMap<u64, u64>,
+    /// The number of calls that this process has received.
+    pub(crate) calls: u64,
 }
 
 impl Counter {
@@ -28,7 +30,9 @@ impl Counter {
 
 impl Service for Counter {
     fn on_call(&mut self, cx: &mut Cx<'_>, id: CallId, _: Call) {
-        self.send(cx, id, None, 1);
+        self.calls += 1;
+        let member = MEMBERS.iter().position(|it| *it == cx.name()).unwrap() as u64;
+        self.send(cx, id, (self.bug == Some(Bug::ReusesRequestIds)).then_some(3 * self.calls + member), 1);
     }
 
     fn on_request(&mut self, cx: &mut Cx<'_>, id: RequestId, body: &[u64]) {
@@ -38,6 +42,12 @@ impl Service for Counter {
                 save(cx, "count", &[next]);
                 next
             });
+            return cx.respond(id, encode(&[count]));
+        }
+        if self.bug == Some(Bug::RemembersOneRequest) {
+            let [last, count] = load(cx, "last");
+            let count = count + u64::from(last != body[0]);
+            save(cx, "last", &[body[0], count]);
             return cx.respond(id, encode(&[count]));
         }
         let (key, next) = (encode(body), cx.storage().len() as u64 + 1);

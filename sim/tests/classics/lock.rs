@@ -28,6 +28,11 @@ impl Service for Lock {
     fn on_request(&mut self, cx: &mut Cx<'_>, id: RequestId, body: &[u64]) {
         let [token, count] = load(cx, "lock");
         let token = if self.bug == Some(Bug::ReusesTokens) { self.issued } else { token };
+        let may_write = |held| match self.bug {
+            Some(Bug::SkipsFencing) => true,
+            Some(Bug::IgnoresHolder) => cx.now() < self.held_until,
+            _ => held == token,
+        };
         match *body {
             [] if cx.now() >= self.held_until => {
                 self.held_until = cx.now() + LEASE;
@@ -35,7 +40,7 @@ impl Service for Lock {
                 save(cx, "lock", &[token + 1, count]);
                 cx.respond(id, encode(&[token + 1, count]));
             }
-            [held, next] if held == token || self.bug == Some(Bug::SkipsFencing) => {
+            [held, next] if may_write(held) => {
                 self.held_until = cx.now();
                 save(cx, "lock", &[token, next]);
                 cx.respond(id, encode(&[next]));

@@ -6,6 +6,7 @@ mod bug;
 mod chain;
 mod counter;
 mod lock;
+mod log;
 mod paxos;
 mod register;
 mod service;
@@ -110,4 +111,15 @@ fn a_frozen_member_does_not_make_the_result_unknown() {
     let script = "members = 3\ntime = '20s'\n[[fault]]\nat = '1s'\ndo.freeze = { members = [0] }";
     let test = test(&REGISTER, None).scenario(Scenario::parse(script).unwrap());
     (0..5).for_each(|seed| assert_eq!(test.try_seed(seed), Ok(())));
+}
+
+#[test]
+fn a_longer_deadline_fixes_a_shrunk_test_that_was_only_late() {
+    let with = |script: &str| test(&REGISTER, None).scenario(Scenario::parse(script).unwrap());
+    let script = "members = 3\ntime = '20s'\n[[fault]]\nat = '1s'\ndo.power-loss.members = [2]\n\
+                  [[expect]]\nat = '1s'\nwithin = '99ms'\neventually.membership = { members = [2], status = 'failed' }";
+    let text = failure(&with(script), 1);
+    let shrunk = text.split_once("faults:\n").unwrap().1.split_inclusive("\"failed\" }").next().unwrap();
+    assert!(with(shrunk).try_seed(0).is_err());
+    assert_eq!(with(&shrunk.replace("99ms", "1m")).try_seed(0), Ok(()), "{shrunk}");
 }

@@ -10,7 +10,9 @@ use crate::service::{Call, Cx, MEMBERS, Service, TIMEOUT, encode, load, save};
 #[derive(Default)]
 pub(crate) struct Paxos {
     pub(crate) bug: Option<Bug>,
+    /// The promise and the vote, if they are not saved.
     pub(crate) promised: u64,
+    pub(crate) accepted: [u64; 2],
     pub(crate) phases: BTreeMap<CallId, Phase>,
 }
 
@@ -32,11 +34,13 @@ impl Paxos {
 impl Service for Paxos {
     fn on_call(&mut self, cx: &mut Cx<'_>, id: CallId, _: Call) {
         // The simulator numbers the calls of all members in one sequence, so the ballot is unique.
-        self.start_phase(cx, id, vec![id.0]);
+        let ballot =
+            if self.bug == Some(Bug::SharesBallots) { load::<1>(cx, "promised")[0] + 1 } else { id.0 };
+        self.start_phase(cx, id, vec![ballot]);
     }
 
     fn on_request(&mut self, cx: &mut Cx<'_>, id: RequestId, body: &[u64]) {
-        let ([promised], accepted) = (load(cx, "promised"), load::<2>(cx, "accepted"));
+        let ([promised], accepted) = (load(cx, "promised"), self.accepted.max(load(cx, "accepted")));
         let ignores_promise = body.len() == 2 && self.bug == Some(Bug::BreaksPromises);
         let promised = if ignores_promise { 0 } else { self.promised.max(promised) };
         if body[0] < promised.max(accepted[0]) {
@@ -45,6 +49,7 @@ impl Service for Paxos {
         match *body {
             [ballot] if self.bug == Some(Bug::ForgetsPromises) => self.promised = ballot,
             [_] => save(cx, "promised", body),
+            [ballot, count] if self.bug == Some(Bug::ForgetsVotes) => self.accepted = [ballot, count],
             _ => save(cx, "accepted", body),
         }
         cx.respond(id, encode(&accepted));

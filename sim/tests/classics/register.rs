@@ -69,22 +69,32 @@ impl Service for Register {
         round.awaited.retain(|it| *it != request);
         round.responses += usize::from(body.is_some() || self.bug == Some(Bug::CountsFailures));
         if let Some(&[version, value]) = body
+            && round.call.is_some()
             && version > round.newest[0]
         {
             round.newest = [version, value];
         }
-        if round.responses < 2 && !round.awaited.is_empty() {
+        let quorum = match (self.bug, round.call) {
+            (Some(Bug::ReadsOneReplica), Some(_)) | (Some(Bug::WritesOneReplica), None) => 1,
+            _ => 2,
+        };
+        if round.responses < quorum && !round.awaited.is_empty() {
             return;
         }
-        let Round { call, newest, responses, .. } = self.rounds.remove(&id).unwrap();
+        let Round { call, newest, responses, awaited } = self.rounds.remove(&id).unwrap();
         match call {
-            _ if responses < 2 => cx.reply(id, None),
+            _ if responses < quorum => cx.reply(id, None),
             Some(Call::Write(value)) => {
                 let tiebreaker = if self.bug == Some(Bug::TiesVersions) { 0 } else { value };
+                let newest =
+                    if self.bug == Some(Bug::NumbersLocally) { load(cx, "register") } else { newest };
                 self.start_round(cx, id, None, [(newest[0] / VALUES + 1) * VALUES + tiebreaker, value])
             }
             Some(_) if self.bug != Some(Bug::SkipsWriteBack) => self.start_round(cx, id, None, newest),
             _ => cx.reply(id, Some(newest[1])),
+        }
+        if let (Some(Bug::MixesRounds), Some(next)) = (self.bug, self.rounds.get_mut(&id)) {
+            next.awaited.extend(awaited);
         }
     }
 }
