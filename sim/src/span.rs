@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde::de::{Error, Visitor};
 use serde::{Deserializer, Serializer};
+use tidings_agent_timings::duration::parse_nanos;
 
 /// The units, longest first, in nanoseconds.
 const UNITS: [(&str, u64); 6] = [
@@ -16,7 +17,7 @@ const UNITS: [(&str, u64); 6] = [
     ("ns", 1),
 ];
 
-/// Parses a number with a unit (`h`, `m`, `s`, `ms`, `us` or `ns`), such as `1.5s`.
+/// Parses a number with a unit (`h`, `m`, `s`, `ms`, `us` or `ns`), such as `1.5s`, or a sum such as `1m30s`.
 ///
 /// # Errors
 /// If the text is not a duration. The message describes the accepted format.
@@ -28,7 +29,10 @@ pub fn parse(text: &str) -> Result<Duration, String> {
     };
     let digits = text.find(|c: char| c.is_ascii_alphabetic()).ok_or_else(wrong)?;
     let (number, unit) = text.split_at(digits);
-    let (_, nanos) = UNITS.iter().find(|(known, _)| *known == unit.trim()).ok_or_else(wrong)?;
+    let Some((_, nanos)) = UNITS.iter().find(|(known, _)| *known == unit.trim()) else {
+        let sum = parse_nanos(text).ok().and_then(|nanos| u64::try_from(nanos).ok());
+        return sum.map(Duration::from_nanos).ok_or_else(wrong);
+    };
     decimal(number.trim(), *nanos).map(Duration::from_nanos).ok_or_else(wrong)
 }
 
@@ -117,10 +121,11 @@ mod tests {
             ("1h", 3_600_000_000_000),
             ("3us", 3_000),
             ("7ns", 7),
+            ("1m30s", 90_000_000_000),
         ] {
             assert_eq!(parse(text), Ok(Duration::from_nanos(nanos)), "{text}");
         }
-        for text in ["", "5", "s", "-1s", "1 fortnight", "1e400s", "nans"] {
+        for text in ["", "5", "s", "-1s", "-1m30s", "1m30", "1 fortnight", "1e400s", "nans"] {
             assert!(parse(text).is_err(), "{text}");
         }
     }

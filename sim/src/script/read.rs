@@ -106,6 +106,32 @@ pub(super) fn unread(text: &str, error: &toml::de::Error) -> String {
     if let Some(refused) = out_of_range(text, error) {
         return refused.describe(text);
     }
+    if let Some(hint) = hint(text, error) {
+        return format!("{}{hint}\n", reworded(error));
+    }
+    reworded(error)
+}
+
+/// Advice for a name that is misspelled or in the wrong place.
+fn hint(text: &str, error: &toml::de::Error) -> Option<String> {
+    let message = error.message();
+    if message.starts_with("invalid type: string \"zone ") && message.ends_with("usize") {
+        let zone = text.get(error.span()?)?;
+        return Some(format!(
+            "this list takes only member numbers; to select a zone, write {zone} without brackets"
+        ));
+    }
+    let mut names = message.strip_prefix("unknown ")?.split('`').skip(1).step_by(2);
+    let unknown = names.next()?;
+    if KEYS.contains(&unknown) {
+        return Some(format!("`{unknown}` is a top-level key; move it above the first section header"));
+    }
+    let (errors, nearest) = names.map(|name| (strsim::osa_distance(unknown, name), name)).min()?;
+    (errors <= (unknown.len() / 3).min(2)).then(|| format!("did you mean `{nearest}`?"))
+}
+
+/// The parser's message, without Rust's terms.
+fn reworded(error: &toml::de::Error) -> String {
     let described = SLIPS.iter().find_map(|(known, words)| {
         let (before, after) = error.message().split_once(known)?;
         Some(error.to_string().replace(error.message(), &format!("{before}{words}{}", end_of(after))))
@@ -183,6 +209,9 @@ mod tests {
             ("[fault]\nat = '1s'\ndo.clog = {}", "needs double brackets"),
             ("[[fault]]\nat = '1s'\ndo.clog = {}\ndo.suspend = { members = 'all' }", "exactly one"),
             ("[[work]]\nat = '1s'", "missing `do`"),
+            ("[[fault]]\nat = '1s'\ndo.partiton = {}", "did you mean `partition`?"),
+            ("[[fault]]\nat = '1s'\ndo.crash.members = ['zone 1']", "write 'zone 1' without brackets"),
+            ("[registry]\nprofile = 'wan'", "`profile` is a top-level key"),
             ("[[fault]]\nat = '1s'\ndo.freeze = 'all'", "string \"all\", expected settings in braces: `NAME"),
             ("[[fault]]\nat = '1s'\ndo = 'freeze'", "expected settings in braces"),
             ("[net]\nlatency.uniform = '10ms'", "expected settings in braces"),

@@ -98,3 +98,13 @@ fn a_missed_deadline_is_explained_and_survives_shrinking() {
     let later = text(&sim(&["explain", path, "--at", "25s", "--member", "n0", "--about", "n2"]).stdout);
     assert!(later.starts_with("At 25.000000s"), "{later}");
 }
+
+#[test]
+fn the_summary_says_that_a_fault_was_cut_short() {
+    for (lasts, is_cut) in [("9s", false), ("1m30s", true)] {
+        let lines =
+            format!("members = 3\ntime = '10s'\n[[fault]]\nat = '1s'\nfor = '{lasts}'\ndo.loss.rate = 0.5");
+        let summary = text(&sim(&["run", file("cut.toml", &lines).to_str().unwrap()]).stderr);
+        assert!(summary.contains("`loss` fired") && summary.contains("ended early") == is_cut, "{summary}");
+    }
+}
