@@ -23,6 +23,7 @@ impl<R: Rider> Cluster<R> {
     /// let mut cluster = Cluster::lan(3).start();
     /// assert_eq!(cluster.ask(2, Command::Leave), Ok(tidings_core::Reply::Done));
     /// assert_eq!(cluster.status(0, 2), Some(tidings_core::Status::Left));
+    /// assert_eq!(cluster.ask(2, Command::Leave), Ok(tidings_core::Reply::Done), "leaving again is harmless");
     /// ```
     ///
     /// # Errors
