@@ -24,26 +24,33 @@ fn has_record(instance: &Usable<'_>, query_type: u16) -> bool {
     }
 }
 
+/// The names of a cloud's zones differ in their last character, so most comparisons end there.
+fn is_same_zone(a: &str, b: &str) -> bool {
+    a.as_bytes().last() == b.as_bytes().last() && a == b
+}
+
 impl<'a> Lookup<'a> {
     /// Removes the instances in other zones, if enough remain.
     pub(super) fn prefer_own_zone(&self, found: &mut Vec<Usable<'a>>, query_type: u16) {
         let Some(key) = self.zone_key.filter(|_| found.len() > 1) else { return };
-        let own @ Some(_) = self.catalog.node(&self.zone.agent).and_then(|it| zone_of(it, key)) else {
+        let Some(own) = self.catalog.node(&self.zone.agent).and_then(|it| zone_of(it, key)) else {
             return;
         };
         // Moves the local instances to the front. Nodes without a zone count as one more zone.
-        let (mut local, mut others) = (0, Vec::new());
+        let (mut local, mut zones, mut zone_count) = (0, [own; ZONES_MAX], 1);
         for index in 0..found.len() {
             let Host::Catalog(node) = found[index].host else { return };
-            let zone = zone_of(node, key);
-            if zone == own {
+            let zone = zone_of(node, key).unwrap_or_default();
+            if is_same_zone(zone, own) {
                 found.swap(local, index);
                 local += 1;
-            } else if others.len() + 1 < ZONES_MAX && !others.contains(&zone) {
-                others.push(zone);
+            } else if zone_count < ZONES_MAX && !zones[1..zone_count].iter().any(|it| is_same_zone(it, zone))
+            {
+                zones[zone_count] = zone;
+                zone_count += 1;
             }
         }
-        let needed = needed(found.len(), others.len() + 1);
+        let needed = needed(found.len(), zone_count);
         if (needed..found.len()).contains(&local)
             && found[..local]
                 .iter()
