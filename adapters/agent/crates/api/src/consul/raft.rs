@@ -144,6 +144,14 @@ pub(super) async fn health(api: &ConsulApi, _: &Request) -> Result<Response, Res
     Ok(Response { status, ..Response::json(json!(health)) })
 }
 
+#[derive(Serialize)]
+struct ServerState<T> {
+    #[serde(flatten)]
+    details: T,
+    #[serde(flatten)]
+    log: Option<LogHealth>,
+}
+
 /// The same facts as [`health`], by server ID, and with status 200 even if the store is unhealthy.
 pub(super) async fn state(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let Health { healthy, failure_tolerance, servers } = Health::read(api).await?;
@@ -151,7 +159,7 @@ pub(super) async fn state(api: &ConsulApi, request: &Request) -> Result<Response
         (api.catalog.snapshot(), Map::new(), Vec::new(), String::new());
     for Server { id, address, leader: is_leader, voter, details } in servers {
         let node = catalog.node(&details.name).filter(|it| request.caller.sees(Resource::Node, &**it.name()));
-        let mut entry = json!({
+        let entry = json!({
             "ID": id,
             "Name": details.name,
             "Address": address,
@@ -164,17 +172,13 @@ pub(super) async fn state(api: &ConsulApi, request: &Request) -> Result<Response
             "Meta": node.map(NodeMeta),
             "NodeType": "voter",
         });
-        if let Some(log) = details.log {
-            (entry["LastTerm"], entry["LastIndex"]) = (log.last_term.into(), log.last_index.into());
-            entry["StableSince"] = log.stable_since.into();
-        }
         // The ID of a voter that has left is unknown.
         let key = if id.is_empty() || by_id.contains_key(&id) { details.name } else { id };
         if is_leader {
             leader.clone_from(&key);
         }
         voters.extend(voter.then(|| key.clone()));
-        by_id.insert(key, entry);
+        by_id.insert(key, json!(ServerState { details: entry, log: details.log }));
     }
     Ok(Response::json(json!({
         "Healthy": healthy, "FailureTolerance": failure_tolerance, "Leader": leader, "Voters": voters, "Servers": by_id,
