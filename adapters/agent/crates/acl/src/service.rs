@@ -6,7 +6,7 @@ use std::sync::Arc;
 use http::{Method, StatusCode};
 use tidings_agent_access::{Caller, Gate, Hash, Identity, Level, Need, Scope, announces_api};
 use tidings_agent_config::AccessConfig;
-use tidings_agent_runtime::task::boxed;
+use tidings_agent_runtime::task::{BoxFuture, boxed};
 use tidings_agent_runtime::util::mutex::lock;
 use tidings_agent_store::api::audited;
 use tidings_agent_store::copies::asks_for_copy;
@@ -61,8 +61,10 @@ impl Acls {
     }
 
     /// Keeps the cache current and the store clean, until it is aborted.
-    pub async fn run(self: Arc<Self>) {
-        tokio::join!(boxed(follow::run(&self.shared)), boxed(cleanup::run(&self.shared)));
+    pub fn run(self: Arc<Self>) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            tokio::join!(boxed(follow::run(&self.shared)), boxed(cleanup::run(&self.shared)));
+        })
     }
 
     pub async fn reload(&self, config: &AccessConfig, next: Overrides) {
@@ -83,10 +85,12 @@ impl Acls {
     }
 
     /// Waits until the cache reflects all completed writes, unless the store is unavailable.
-    pub async fn catch_up(&self) {
-        if self.gate().has_api() {
-            self.gate().cache().fetch(Hash::ANONYMOUS).await;
-        }
+    pub fn catch_up(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if self.gate().has_api() {
+                self.gate().cache().fetch(Hash::ANONYMOUS).await;
+            }
+        })
     }
 
     /// Whether the store serves a client's request. Otherwise this agent's files do.
@@ -139,29 +143,31 @@ impl Acls {
     }
 
     /// Serves a client of this agent.
-    pub async fn serve(&self, request: &Request) -> Result<Response, ApiError> {
-        let route = Route::of(request)?;
-        let caller = self.caller(route, request).await;
-        match self.authorize(route, &caller) {
-            Ok(true) => self.limiter.admit(request)?,
-            Ok(false) => {}
-            Err(refusal) => {
-                return audited(self.shared.store.context().name(), &caller, request, Ok(refusal));
-            }
-        }
-        let served = self.shared.store.run(request, |backend| boxed(self.execute(backend, request))).await;
-        let (Served::Here(response) | Served::Forwarded(response)) =
-            served.map_err(|error| self.explain(error))?;
-        if response.status == StatusCode::OK && request.method != Method::GET && route != Route::Login {
-            match (route, caller.accessor_id()) {
-                (Route::Delete(Kind::Token, id), _) | (Route::Logout, Some(id)) => {
-                    self.gate().cache().revoke(&id.to_ascii_lowercase())
+    pub fn serve<'a>(&'a self, request: &'a Request) -> BoxFuture<'a, Result<Response, ApiError>> {
+        Box::pin(async move {
+            let route = Route::of(request)?;
+            let caller = self.caller(route, request).await;
+            match self.authorize(route, &caller) {
+                Ok(true) => self.limiter.admit(request)?,
+                Ok(false) => {}
+                Err(refusal) => {
+                    return audited(self.shared.store.context().name(), &caller, request, Ok(refusal));
                 }
-                _ => {}
             }
-            self.catch_up().await;
-        }
-        Ok(response)
+            let served = self.shared.store.run(request, |backend| self.execute(backend, request)).await;
+            let (Served::Here(response) | Served::Forwarded(response)) =
+                served.map_err(|error| self.explain(error))?;
+            if response.status == StatusCode::OK && request.method != Method::GET && route != Route::Login {
+                match (route, caller.accessor_id()) {
+                    (Route::Delete(Kind::Token, id), _) | (Route::Logout, Some(id)) => {
+                        self.gate().cache().revoke(&id.to_ascii_lowercase())
+                    }
+                    _ => {}
+                }
+                self.catch_up().await;
+            }
+            Ok(response)
+        })
     }
 
     /// Hosts up to version 0.4.0 reject ACL requests in a way that looks like an outage.
@@ -180,47 +186,53 @@ impl Acls {
     }
 
     /// Serves a request on the agent that serves the store.
-    pub async fn execute(&self, backend: &StoreBackend, request: &Request) -> Result<Response, ApiError> {
-        if Acls::is_for_members(request) {
-            return self.serve_member(backend, request).await;
-        }
-        let (route, agent) = (Route::of(request)?, self.shared.store.context());
-        if !self.gate().has_api() && route != Route::Purge {
-            let message = format!(
-                "the ACL API is off on the store host {:?}; set api = true in its 'access' block",
-                agent.name()
-            );
-            return Ok(Response::error(StatusCode::NOT_IMPLEMENTED, message));
-        }
-        if !route.ignores_token() {
-            backend.load_token(self.gate(), request.credentials.identity, Scope::Full).await;
-        }
-        let caller = std::sync::Mutex::new(self.caller(route, request).await);
-        let attempt = || async {
-            let call = Call::new(&self.shared, backend, self.caller(route, request).await);
-            *lock(&caller) = call.caller.clone();
-            self.authorize(route, &call.caller)?;
-            let response = boxed(handle(&call, route, request)).await?;
-            if request.method == Method::GET {
-                call.confirm_caller().await?;
+    pub fn execute<'a>(
+        &'a self,
+        backend: &'a StoreBackend,
+        request: &'a Request,
+    ) -> BoxFuture<'a, Result<Response, ApiError>> {
+        Box::pin(async move {
+            if Acls::is_for_members(request) {
+                return self.serve_member(backend, request).await;
             }
-            Ok::<_, Error>(response)
-        };
-        let result = async {
-            let needs_no_token = self.authorize(route, &lock(&caller))?;
-            if needs_no_token {
-                request.forwarded_by.as_ref().map_or(Ok(()), |_| self.limiter.admit(request))?;
-            } else if let Some(wait) = wait_of(request)? {
-                backend.read(ReadTarget::Key(acl_keys::STATE.into()), Some(wait), false).await?;
+            let (route, agent) = (Route::of(request)?, self.shared.store.context());
+            if !self.gate().has_api() && route != Route::Purge {
+                let message = format!(
+                    "the ACL API is off on the store host {:?}; set api = true in its 'access' block",
+                    agent.name()
+                );
+                return Ok(Response::error(StatusCode::NOT_IMPLEMENTED, message));
             }
-            let _permit = if let Route::List(_) = route { self.lists.acquire().await.ok() } else { None };
-            retried(|| boxed(attempt())).await
-        };
-        let result = result.await;
-        if let (Route::Login | Route::Bootstrap, Err(error @ ApiError::Response(_))) = (route, &result) {
-            self.gate().record_failure(&request.path, request.credentials, &error.to_string());
-        }
-        audited(agent.name(), &lock(&caller), request, result)
+            if !route.ignores_token() {
+                backend.load_token(self.gate(), request.credentials.identity, Scope::Full).await;
+            }
+            let caller = std::sync::Mutex::new(self.caller(route, request).await);
+            let attempt = || async {
+                let call = Call::new(&self.shared, backend, self.caller(route, request).await);
+                *lock(&caller) = call.caller.clone();
+                self.authorize(route, &call.caller)?;
+                let response = boxed(handle(&call, route, request)).await?;
+                if request.method == Method::GET {
+                    call.confirm_caller().await?;
+                }
+                Ok::<_, Error>(response)
+            };
+            let result = async {
+                let needs_no_token = self.authorize(route, &lock(&caller))?;
+                if needs_no_token {
+                    request.forwarded_by.as_ref().map_or(Ok(()), |_| self.limiter.admit(request))?;
+                } else if let Some(wait) = wait_of(request)? {
+                    backend.read(ReadTarget::Key(acl_keys::STATE.into()), Some(wait), false).await?;
+                }
+                let _permit = if let Route::List(_) = route { self.lists.acquire().await.ok() } else { None };
+                retried(|| boxed(attempt())).await
+            };
+            let result = result.await;
+            if let (Route::Login | Route::Bootstrap, Err(error @ ApiError::Response(_))) = (route, &result) {
+                self.gate().record_failure(&request.path, request.credentials, &error.to_string());
+            }
+            audited(agent.name(), &lock(&caller), request, result)
+        })
     }
 
     async fn serve_member(&self, backend: &StoreBackend, request: &Request) -> Result<Response, ApiError> {

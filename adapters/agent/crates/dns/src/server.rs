@@ -15,7 +15,7 @@ use tidings_agent_member::dns_status::LookupProbe;
 use tidings_agent_member::dns_status::counts::Counts;
 use tidings_agent_member::lookup::Lookups;
 use tidings_agent_runtime::log::{Level, Log};
-use tidings_agent_runtime::task;
+use tidings_agent_runtime::task::{self, BoxFuture};
 use tidings_agent_runtime::threads::bulk;
 use tidings_agent_runtime::util::errors::ListenError;
 use tidings_agent_runtime::util::listen;
@@ -225,14 +225,16 @@ impl Server {
 
     /// Serves the `added` sockets, and closes those that are no longer `wanted`.
     #[doc(hidden)]
-    pub async fn listen_on(&self, wanted: &[SocketAddr], added: Vec<BoundAddr>) {
-        lock(&self.open).extend(added.into_iter().map(|it| it.serve(&self.serving)));
-        let removed: Vec<_> =
-            lock(&self.open).extract_if(.., |it| !wanted.contains(&it.configured)).collect();
-        *lock(&self.counts().addrs) = lock(&self.open).iter().map(|it| it.actual).collect();
-        for mut address in removed {
-            address.tasks.shutdown().await;
-        }
+    pub fn listen_on<'a>(&'a self, wanted: &'a [SocketAddr], added: Vec<BoundAddr>) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            lock(&self.open).extend(added.into_iter().map(|it| it.serve(&self.serving)));
+            let removed: Vec<_> =
+                lock(&self.open).extract_if(.., |it| !wanted.contains(&it.configured)).collect();
+            *lock(&self.counts().addrs) = lock(&self.open).iter().map(|it| it.actual).collect();
+            for mut address in removed {
+                address.tasks.shutdown().await;
+            }
+        })
     }
 
     /// The bound addresses.

@@ -2,16 +2,15 @@
 
 use std::fs::File;
 use std::io;
-use std::pin::Pin;
 use std::sync::{Arc, Mutex, OnceLock};
 
 use chrono::{DateTime, Utc};
 use tidings_core::Config;
 use tidings_tokio::{Events, Handle, Options, SpawnError};
 
+use crate::task::BoxFuture;
 use crate::util::mutex::lock;
 
-type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 type FindMachine = fn() -> Option<Arc<dyn Machine>>;
 
 /// Finds the machine whose task is running on this thread.

@@ -4,10 +4,12 @@ use std::pin::Pin;
 
 use tokio::task::JoinHandle;
 
+/// An `async fn` is compiled again in every crate that awaits it, along with everything that it awaits. A large one
+/// that other crates call returns this type instead, so that it is compiled once.
+pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
 /// Prepares a future for a `JoinSet`.
-pub fn boxed<'a, T: Send + 'a>(
-    future: impl Future<Output = T> + Send + 'a,
-) -> Pin<Box<dyn Future<Output = T> + Send + 'a>> {
+pub fn boxed<'a, T: Send + 'a>(future: impl Future<Output = T> + Send + 'a) -> BoxFuture<'a, T> {
     let future = Box::pin(future);
     super::env::simulated!(process => crate::simulation::wrap_task(process, future));
     future

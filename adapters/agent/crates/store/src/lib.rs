@@ -154,8 +154,8 @@ impl StoreBackend {
     ///
     /// # Errors
     /// The store is unavailable or read-only.
-    pub async fn transact(&self, operations: Vec<Operation>) -> Result<Outcome, StoreError> {
-        self.transact_or_empty(operations, Vec::new()).await
+    pub fn transact(&self, operations: Vec<Operation>) -> BoxFuture<'_, Result<Outcome, StoreError>> {
+        Box::pin(async move { self.transact_or_empty(operations, Vec::new()).await })
     }
 
     /// Like [`transact`](Self::transact), except that a `Get` at one of the `or_empty` positions returns an empty entry
@@ -172,7 +172,7 @@ impl StoreBackend {
             .iter()
             .any(|it| matches!(it, Operation::DeleteTree { .. } | Operation::GetTree { .. }));
         if let StoreBackend::Etcd(it) = self {
-            return bulk::poll_now_if(is_large, Box::pin(it.transact(operations, &or_empty))).await;
+            return bulk::poll_now_if(is_large, it.transact(operations, &or_empty)).await;
         }
         self.write(is_large, move |store, now, quota, room| {
             quota

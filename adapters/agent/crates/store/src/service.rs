@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use http::StatusCode;
 use tidings_agent_access::{Caller, announces_rules};
-use tidings_agent_runtime::task::{self, boxed};
+use tidings_agent_runtime::task::{self, BoxFuture, boxed};
 use tidings_agent_runtime::util::quote::Quoted;
 use tidings_agent_web::audit;
 use tidings_agent_web::request::Request;
@@ -82,10 +82,12 @@ impl StoreService {
     }
 
     /// Serves a request for keys, sessions, a transaction or a backup.
-    pub async fn call(&self, request: &StoreRequest<'_>) -> Result<Response, ApiError> {
-        let (Served::Here(response) | Served::Forwarded(response)) =
-            self.serve(request, |backend| api::execute(&self.agent, backend, request)).await?;
-        Ok(response)
+    pub fn call<'a>(&'a self, request: &'a StoreRequest<'_>) -> BoxFuture<'a, Result<Response, ApiError>> {
+        Box::pin(async move {
+            let (Served::Here(response) | Served::Forwarded(response)) =
+                self.serve(request, |backend| api::execute(&self.agent, backend, request)).await?;
+            Ok(response)
+        })
     }
 
     /// Whether this agent hosts the cluster's store, or is one of its replicas or spares, or shares a `-dev` store.
@@ -380,45 +382,50 @@ impl StoreService {
     }
 
     /// Authorizes and commits the store's part of a transaction on the catalog.
-    pub async fn commit_keys(
-        &self,
-        caller: &Caller,
-        request: &Request,
-        transaction: &Transaction,
-    ) -> Result<Committed, ApiError> {
-        if transaction.keys.is_empty() && !request.params.has("above") {
-            return Ok(Committed::default());
-        }
-        let keys = Request { body: transaction.body_without_registry.clone().into(), ..request.clone() };
-        let commit = |backend| async move {
-            txn::commit(&Call { agent: &self.agent, backend, caller, wait: None }, request, transaction).await
-        };
-        match self.run(&keys, commit).await? {
-            Served::Here(committed) => Ok(committed),
-            Served::Forwarded(mut response) => {
-                audit::adopt_filtered(caller, &mut response);
-                Ok(Committed::decode(response)?)
+    pub fn commit_keys<'a>(
+        &'a self,
+        caller: &'a Caller,
+        request: &'a Request,
+        transaction: &'a Transaction,
+    ) -> BoxFuture<'a, Result<Committed, ApiError>> {
+        Box::pin(async move {
+            if transaction.keys.is_empty() && !request.params.has("above") {
+                return Ok(Committed::default());
             }
-        }
+            let keys = Request { body: transaction.body_without_registry.clone().into(), ..request.clone() };
+            let commit = |backend| async move {
+                txn::commit(&Call { agent: &self.agent, backend, caller, wait: None }, request, transaction)
+                    .await
+            };
+            match self.run(&keys, commit).await? {
+                Served::Here(committed) => Ok(committed),
+                Served::Forwarded(mut response) => {
+                    audit::adopt_filtered(caller, &mut response);
+                    Ok(Committed::decode(response)?)
+                }
+            }
+        })
     }
 
     /// The store host's response to a question about its ACLs, or why there is none. `None`: no other agent decides.
-    pub async fn ask_about_acls(&self, request: &Request) -> Option<Response> {
-        self.synced().await;
-        let state = self.tracker.state();
-        let host = state.host()?;
-        // The request would be retried for several seconds in both cases.
-        let response = if matches!(state, StoreState::Away(_)) {
-            Response::refused("it is down")
-        } else if !announces_rules(&self.agent.catalog.node().registry(), host) {
-            Response::error(StatusCode::NOT_IMPLEMENTED, "its version of Tidings does not support this")
-        } else {
-            match self.run(request, |_| async { Ok(()) }).await {
-                Ok(Served::Here(())) | Err(ApiError::Store(StoreError::NoStore { .. })) => return None,
-                Ok(Served::Forwarded(response)) => response,
-                Err(error) => Err(error).into(),
-            }
-        };
-        Some(response.with(STORE_HOST, host))
+    pub fn ask_about_acls<'a>(&'a self, request: &'a Request) -> BoxFuture<'a, Option<Response>> {
+        Box::pin(async move {
+            self.synced().await;
+            let state = self.tracker.state();
+            let host = state.host()?;
+            // The request would be retried for several seconds in both cases.
+            let response = if matches!(state, StoreState::Away(_)) {
+                Response::refused("it is down")
+            } else if !announces_rules(&self.agent.catalog.node().registry(), host) {
+                Response::error(StatusCode::NOT_IMPLEMENTED, "its version of Tidings does not support this")
+            } else {
+                match self.run(request, |_| async { Ok(()) }).await {
+                    Ok(Served::Here(())) | Err(ApiError::Store(StoreError::NoStore { .. })) => return None,
+                    Ok(Served::Forwarded(response)) => response,
+                    Err(error) => Err(error).into(),
+                }
+            };
+            Some(response.with(STORE_HOST, host))
+        })
     }
 }

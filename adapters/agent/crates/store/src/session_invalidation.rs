@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tidings_agent_catalog::{LiveCatalog, Touched};
 use tidings_agent_runtime::log::Log;
-use tidings_agent_runtime::task;
+use tidings_agent_runtime::task::{self, BoxFuture};
 use tidings_core::registry::service::Text;
 use tidings_core::store::SessionId;
 use tidings_core::{CommandError, RequestError, Status};
@@ -34,27 +34,29 @@ const BATCH_MAX: usize = 1024;
 const PAUSE_FACTOR: u32 = 20;
 
 /// Runs until it is aborted.
-pub async fn run(catalog: LiveCatalog, backend: Arc<StoreBackend>, log: Log) {
-    let started = Instant::now();
-    match &*backend {
-        StoreBackend::Local(_) => follow(&catalog, &catalog.touched(), &backend, started, &log).await,
-        StoreBackend::Etcd(etcd) => etcd.end_with_checks(&catalog).await,
-        StoreBackend::Replicated(replica) => {
-            let touched = catalog.touched();
-            loop {
-                // Earlier changes are left to the review: a follower that was cut off has seen every node fail.
-                tokio::select! {
-                    biased;
-                    _ = touched.next() => continue,
-                    _ = replica.leadership() => {}
-                }
-                task::select! {
-                    () = replica.deposed() => {}
-                    () = follow(&catalog, &touched, &backend, started, &log) => {}
+pub fn run(catalog: LiveCatalog, backend: Arc<StoreBackend>, log: Log) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let started = Instant::now();
+        match &*backend {
+            StoreBackend::Local(_) => follow(&catalog, &catalog.touched(), &backend, started, &log).await,
+            StoreBackend::Etcd(etcd) => etcd.end_with_checks(&catalog).await,
+            StoreBackend::Replicated(replica) => {
+                let touched = catalog.touched();
+                loop {
+                    // Earlier changes are left to the review: a follower that was cut off has seen every node fail.
+                    tokio::select! {
+                        biased;
+                        _ = touched.next() => continue,
+                        _ = replica.leadership() => {}
+                    }
+                    task::select! {
+                        () = replica.deposed() => {}
+                        () = follow(&catalog, &touched, &backend, started, &log) => {}
+                    }
                 }
             }
         }
-    }
+    })
 }
 
 /// `started`: when this agent has started.

@@ -14,7 +14,7 @@ use tidings_agent_member::dns_status::counts::Counts;
 use tidings_agent_member::federation::Federation;
 use tidings_agent_member::handlers::watch::Watches;
 use tidings_agent_member::lookup::Lookups;
-use tidings_agent_runtime::task;
+use tidings_agent_runtime::task::{self, BoxFuture};
 use tidings_agent_runtime::threads::NodeThread;
 use tidings_agent_runtime::util::listen;
 use tidings_agent_runtime::util::mutex::lock;
@@ -342,9 +342,11 @@ impl Server {
 
     /// Serves the `added` sockets, and closes those that are no longer `wanted`.
     #[doc(hidden)]
-    pub async fn listen_on(&self, wanted: &[Endpoint], added: Vec<BoundEndpoint>) {
-        self.listeners.add(added, self.certificates.as_ref(), self.is_all_tls);
-        self.listeners.retain(wanted).await;
+    pub fn listen_on<'a>(&'a self, wanted: &'a [Endpoint], added: Vec<BoundEndpoint>) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            self.listeners.add(added, self.certificates.as_ref(), self.is_all_tls);
+            self.listeners.retain(wanted).await;
+        })
     }
 
     /// The first bound address at startup; port 0 for a Unix socket. With both HTTP and HTTPS, this is a plain HTTP address.

@@ -31,7 +31,7 @@ pub(super) async fn call(api: &ConsulApi, http: &Request) -> Result<Response, Ap
     let response = call_store(api, http).await?;
     match (caller.accessor_id(), &response.body) {
         (Some(id), Body::Text(text)) if *text == Denied::Unknown.to_string() => gate.cache().revoke(id),
-        _ if http.path == SNAPSHOT && response.status.is_success() => boxed(api.acls.catch_up()).await,
+        _ if http.path == SNAPSHOT && response.status.is_success() => api.acls.catch_up().await,
         _ => {}
     }
     Ok(response)
@@ -125,7 +125,7 @@ impl Extension for ConsulApi {
         Box::pin(async move {
             let mut http = request.http.into_owned();
             if Acls::accepts(&http) && !asks_store_host(&http) {
-                return boxed(self.acls.execute(backend, &http)).await;
+                return self.acls.execute(backend, &http).await;
             }
             if http.path != QUERIES {
                 backend.load_token(self.control.gate(), http.credentials.identity, Scope::Full).await;

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use chrono::SecondsFormat;
 use prost::Message as _;
 use tidings_agent_runtime::env;
+use tidings_agent_runtime::task::BoxFuture;
 use tidings_agent_runtime::util::quote::EscapedText;
 use tidings_agent_runtime::util::uuid;
 use tidings_core::store::{Change, Condition, Entry, Operation};
@@ -50,52 +51,59 @@ impl Etcd {
     }
 
     /// `version` becomes the version of the prepared queries and ACLs, after all else has been written.
-    pub async fn restore(&self, mut backup: Backup, version: Bytes) -> Result<RestoreReport, StoreError> {
-        let (revision, current) = self.backend.read_all().await?;
-        let (backend, has_acls) = (self.backend.clone(), backup.has_acls());
-        let (writes, report, has_version) = offload(move || {
-            // Older releases include the marker or the ID in their backups.
-            backup.entries.retain(is_data);
-            let old_version =
-                backup.keep_queries_version(current.iter().find(|entry| entry.key == QUERIES_VERSION));
-            let (changes, report) = backup.changes(current.iter(), 0);
-            let writes = changes.into_iter().filter_map(|it| backend.write_of(it, &current, revision));
-            (writes.collect::<Vec<_>>(), report, old_version.is_some())
-        })
-        .await?;
-        let set = |key: &'static [u8], value| Operation::Put {
-            key: key.into(),
-            value,
-            flags: 0,
-            condition: Condition::Always,
-        };
-        if !writes.is_empty() {
-            let now = env::now().to_rfc3339_opts(SecondsFormat::Secs, true);
-            self.apply(vec![set(RESTORING, now.into())]).await?;
-        }
-        let versions = [has_version.then_some(QUERIES_VERSION), has_acls.then_some(acl_keys::REVISION)];
-        let mut last = Vec::from_iter(versions.into_iter().flatten().map(|key| set(key, version.clone())));
-        let stopped = |done: usize, error: &dyn std::fmt::Display| {
-            let all = writes.len();
-            StoreError::Etcd(format!(
-                "the restore stopped after {done} of {all} changes: {error}. Run the restore again to finish it"
-            ))
-        };
-        let mut done = 0;
-        while done < writes.len() {
-            let batch = first_batch(&writes[done..]);
-            if let Err(error) = self.backend.write_batch(batch).await {
-                if !last.is_empty() {
-                    // Best effort, so that all agents use the same queries until the restore is repeated.
-                    let _ = self.apply(last).await;
-                }
-                return Err(stopped(done, &error));
+    pub fn restore(
+        &self,
+        mut backup: Backup,
+        version: Bytes,
+    ) -> BoxFuture<'_, Result<RestoreReport, StoreError>> {
+        Box::pin(async move {
+            let (revision, current) = self.backend.read_all().await?;
+            let (backend, has_acls) = (self.backend.clone(), backup.has_acls());
+            let (writes, report, has_version) = offload(move || {
+                // Older releases include the marker or the ID in their backups.
+                backup.entries.retain(is_data);
+                let old_version =
+                    backup.keep_queries_version(current.iter().find(|entry| entry.key == QUERIES_VERSION));
+                let (changes, report) = backup.changes(current.iter(), 0);
+                let writes = changes.into_iter().filter_map(|it| backend.write_of(it, &current, revision));
+                (writes.collect::<Vec<_>>(), report, old_version.is_some())
+            })
+            .await?;
+            let set = |key: &'static [u8], value| Operation::Put {
+                key: key.into(),
+                value,
+                flags: 0,
+                condition: Condition::Always,
+            };
+            if !writes.is_empty() {
+                let now = env::now().to_rfc3339_opts(SecondsFormat::Secs, true);
+                self.apply(vec![set(RESTORING, now.into())]).await?;
             }
-            done += batch.len();
-        }
-        last.push(Operation::Delete { key: RESTORING.into(), index: None });
-        self.apply(last).await.map_err(|error| stopped(done, &error))?;
-        Ok(report)
+            let versions = [has_version.then_some(QUERIES_VERSION), has_acls.then_some(acl_keys::REVISION)];
+            let mut last =
+                Vec::from_iter(versions.into_iter().flatten().map(|key| set(key, version.clone())));
+            let stopped = |done: usize, error: &dyn std::fmt::Display| {
+                let all = writes.len();
+                StoreError::Etcd(format!(
+                    "the restore stopped after {done} of {all} changes: {error}. Run the restore again to finish it"
+                ))
+            };
+            let mut done = 0;
+            while done < writes.len() {
+                let batch = first_batch(&writes[done..]);
+                if let Err(error) = self.backend.write_batch(batch).await {
+                    if !last.is_empty() {
+                        // Best effort, so that all agents use the same queries until the restore is repeated.
+                        let _ = self.apply(last).await;
+                    }
+                    return Err(stopped(done, &error));
+                }
+                done += batch.len();
+            }
+            last.push(Operation::Delete { key: RESTORING.into(), index: None });
+            self.apply(last).await.map_err(|error| stopped(done, &error))?;
+            Ok(report)
+        })
     }
 
     /// The store's ID, which the first call creates.
@@ -121,15 +129,17 @@ impl Etcd {
         failed.map_or(Ok(()), |failed| Err(StoreError::Refused(failed.failure)))
     }
 
-    pub async fn unfinished_restore(&self) -> Result<Option<String>, StoreError> {
-        let marker = self.read(ReadTarget::Key(RESTORING.into()), None, false).await?.entries.pop();
-        Ok(marker.map(|marker| {
+    pub fn unfinished_restore(&self) -> BoxFuture<'_, Result<Option<String>, StoreError>> {
+        Box::pin(async move {
+            let marker = self.read(ReadTarget::Key(RESTORING.into()), None, false).await?.entries.pop();
+            Ok(marker.map(|marker| {
             format!(
                 "a restore into etcd started at {} and has not finished, so some keys may have been restored and \
                  others not. Unless that restore is still running, run `tidings restore` again",
                 EscapedText(&String::from_utf8_lossy(&marker.value))
             )
         }))
+        })
     }
 }
 

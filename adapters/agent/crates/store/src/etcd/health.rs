@@ -1,5 +1,6 @@
 //! Asks etcd whether it would accept a write.
 
+use tidings_agent_runtime::task::BoxFuture;
 use tidings_net::etcd::calls::{created_at, put, txn};
 use tidings_net::etcd::{EtcdError, RetryPolicy};
 
@@ -26,16 +27,18 @@ impl Etcd {
     }
 
     /// Probes etcd without changing any key. Takes up to 7 s if etcd is unreachable.
-    pub async fn health(&self) -> EtcdHealth {
-        // The condition never holds, but etcd checks the quota and the permissions first. Unlike listing alarms, this
-        // needs no permission beyond the agent's prefix.
-        let key = self.backend.layout.node(&self.backend.node);
-        let probe = txn(vec![created_at(key.clone(), -1)], vec![put(key, write_mark(), 0)]);
-        match self.backend.client.txn(&probe, RetryPolicy::Repeatable).await {
-            Ok(_) => EtcdHealth::Healthy,
-            Err(error) if error.is_full() => EtcdHealth::Full,
-            Err(EtcdError::Away(reason) | EtcdError::Unknown(reason)) => EtcdHealth::Unreachable(reason),
-            Err(error) => EtcdHealth::Rejected(error.to_string()),
-        }
+    pub fn health(&self) -> BoxFuture<'_, EtcdHealth> {
+        Box::pin(async move {
+            // The condition never holds, but etcd checks the quota and the permissions first. Unlike listing alarms, this
+            // needs no permission beyond the agent's prefix.
+            let key = self.backend.layout.node(&self.backend.node);
+            let probe = txn(vec![created_at(key.clone(), -1)], vec![put(key, write_mark(), 0)]);
+            match self.backend.client.txn(&probe, RetryPolicy::Repeatable).await {
+                Ok(_) => EtcdHealth::Healthy,
+                Err(error) if error.is_full() => EtcdHealth::Full,
+                Err(EtcdError::Away(reason) | EtcdError::Unknown(reason)) => EtcdHealth::Unreachable(reason),
+                Err(error) => EtcdHealth::Rejected(error.to_string()),
+            }
+        })
     }
 }

@@ -38,7 +38,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tidings_agent_runtime::log::Log;
-use tidings_agent_runtime::task;
+use tidings_agent_runtime::task::{self, BoxFuture};
 use tidings_core::store::{Operation, Outcome, Session, SessionId};
 use tidings_net::etcd::{Client, ConnectionEvent, EtcdError};
 pub use tidings_net::etcd::{EtcdConfig, EtcdSettings};
@@ -104,67 +104,69 @@ impl Etcd {
     ///
     /// # Errors
     /// The read failed.
-    pub async fn read(
+    pub fn read(
         &self,
         target: ReadTarget,
         since: Option<WaitOptions>,
         stale: bool,
-    ) -> Result<ReadResult, StoreError> {
-        Ok(self.backend.read(&target, since, stale).await?)
+    ) -> BoxFuture<'_, Result<ReadResult, StoreError>> {
+        Box::pin(async move { Ok(self.backend.read(&target, since, stale).await?) })
     }
 
     /// Applies all operations or none. A `Get` at one of the `or_empty` positions does not fail for a missing key.
     ///
     /// # Errors
     /// Only [`StoreError::Unknown`] may have changed something.
-    pub async fn transact(
-        &self,
+    pub fn transact<'a>(
+        &'a self,
         operations: Vec<Operation>,
-        or_empty: &[usize],
-    ) -> Result<Outcome, StoreError> {
-        Ok(self.backend.transact(&operations, or_empty).await?)
+        or_empty: &'a [usize],
+    ) -> BoxFuture<'a, Result<Outcome, StoreError>> {
+        Box::pin(async move { Ok(self.backend.transact(&operations, or_empty).await?) })
     }
 
     /// The revision that etcd has reached.
     ///
     /// # Errors
     /// The read failed.
-    pub async fn index(&self) -> Result<u64, StoreError> {
-        Ok(self.backend.revision().await?.unsigned_abs())
+    pub fn index(&self) -> BoxFuture<'_, Result<u64, StoreError>> {
+        Box::pin(async move { Ok(self.backend.revision().await?.unsigned_abs()) })
     }
 
     /// Creates a session, whose ID must be new.
     ///
     /// # Errors
     /// The session may exist anyway, but no client knows its ID.
-    pub async fn begin(&self, session: Session) -> Result<(), StoreError> {
-        Ok(self.backend.begin(&session).await?)
+    pub fn begin(&self, session: Session) -> BoxFuture<'_, Result<(), StoreError>> {
+        Box::pin(async move { Ok(self.backend.begin(&session).await?) })
     }
 
     /// Restarts a session's TTL. `None`: there is no such session.
     ///
     /// # Errors
     /// The session may have been renewed anyway.
-    pub async fn renew(&self, id: SessionId) -> Result<Option<Session>, StoreError> {
-        Ok(self.backend.renew(id).await?)
+    pub fn renew(&self, id: SessionId) -> BoxFuture<'_, Result<Option<Session>, StoreError>> {
+        Box::pin(async move { Ok(self.backend.renew(id).await?) })
     }
 
     /// Destroys a session, and releases or deletes its keys.
     ///
     /// # Errors
     /// The session may have been destroyed anyway.
-    pub async fn end(&self, id: SessionId) -> Result<(), StoreError> {
-        Ok(self.backend.end(id).await?)
+    pub fn end(&self, id: SessionId) -> BoxFuture<'_, Result<(), StoreError>> {
+        Box::pin(async move { Ok(self.backend.end(id).await?) })
     }
 
     /// Destroys this node's sessions after a leave.
     ///
     /// # Errors
     /// Some sessions may remain until they expire.
-    pub async fn leave(&self) -> Result<(), StoreError> {
-        self.heartbeat.abort();
-        let ended = timeout(LEAVE_TIME, self.backend.end_all_of(&self.backend.node)).await;
-        Ok(ended.unwrap_or(Err(EtcdError::Away("the request timed out".to_owned())))?)
+    pub fn leave(&self) -> BoxFuture<'_, Result<(), StoreError>> {
+        Box::pin(async move {
+            self.heartbeat.abort();
+            let ended = timeout(LEAVE_TIME, self.backend.end_all_of(&self.backend.node)).await;
+            Ok(ended.unwrap_or(Err(EtcdError::Away("the request timed out".to_owned())))?)
+        })
     }
 }
 

@@ -31,6 +31,7 @@ use http::Method;
 use tidings_agent_access::{Credentials, Gate, Identity, Mode};
 use tidings_agent_catalog::LiveCatalog;
 use tidings_agent_runtime::log::{ConditionLog, Log};
+use tidings_agent_runtime::task::BoxFuture;
 use tidings_agent_web::params::Params;
 use tidings_agent_web::request::Request;
 use tidings_agent_web::response::Response;
@@ -110,27 +111,29 @@ impl Forwarder {
     }
 
     /// Sends a request to the store host once.
-    pub(super) async fn attempt(
-        &self,
-        host: &StoreHost,
-        request: &StoreRequest<'_>,
-        progress: &mut Progress,
-    ) -> Result<Response, Failure> {
-        let bytes = match stale::cache_key(request) {
-            // Boxed: it would enlarge the future of every request.
-            Some(key) => Box::pin(self.read_and_keep(host, request, key, progress)).await?,
-            None => self.ask(host, request, request.wait, progress).await?,
-        };
-        let mut response = read_answer(&bytes).map_err(|error| {
-            Failure::Final(StoreError::Unknown(format!(
-                "cannot decode the response from the store host: {error}"
-            )))
-        })?;
-        if response.status == REFERRAL {
-            response = Box::pin(self.download(host, &request.http)).await?;
-        }
-        // Releases up to 0.2.0 do not name themselves in a 403.
-        Ok(response.refused_by(&host.name))
+    pub(super) fn attempt<'a>(
+        &'a self,
+        host: &'a StoreHost,
+        request: &'a StoreRequest<'_>,
+        progress: &'a mut Progress,
+    ) -> BoxFuture<'a, Result<Response, Failure>> {
+        Box::pin(async move {
+            let bytes = match stale::cache_key(request) {
+                // Boxed: it would enlarge the future of every request.
+                Some(key) => Box::pin(self.read_and_keep(host, request, key, progress)).await?,
+                None => self.ask(host, request, request.wait, progress).await?,
+            };
+            let mut response = read_answer(&bytes).map_err(|error| {
+                Failure::Final(StoreError::Unknown(format!(
+                    "cannot decode the response from the store host: {error}"
+                )))
+            })?;
+            if response.status == REFERRAL {
+                response = Box::pin(self.download(host, &request.http)).await?;
+            }
+            // Releases up to 0.2.0 do not name themselves in a 403.
+            Ok(response.refused_by(&host.name))
+        })
     }
 
     /// Follows a referral. A blocking query has already waited.

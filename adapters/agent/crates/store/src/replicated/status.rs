@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use http::Method;
 use serde::{Deserialize, Serialize};
-use tidings_agent_runtime::task;
+use tidings_agent_runtime::task::{self, BoxFuture};
 use tidings_agent_web::params::Params;
 use tidings_agent_web::request::Request;
 use tidings_replica::{Advert, Contact, Role, Status};
@@ -77,26 +77,28 @@ type Responses = Vec<(String, Option<Status>)>;
 
 impl ReplicaReport {
     /// `store_id` is `None` until the store has been created.
-    pub async fn gather(
-        node: &Handle,
-        tls: &StoreTls,
-        store_id: Option<&str>,
-        replication: &Replication,
-    ) -> ReplicaReport {
-        let request = write_request(&Request::of_agent(Method::GET, PATH.to_owned()), &Params::default());
-        let replicas = replication.live_first(node).into_iter().take(ASKED_MAX);
-        let spares =
-            replication.spares.iter().filter(|it| !replication.replicas.contains(it)).take(ASKED_MAX);
-        let mut asked = JoinSet::new();
-        for name in replicas.chain(spares.cloned()) {
-            let (node, tls, request) = (node.clone(), tls.clone(), request.clone());
-            asked.spawn(task::boxed(async move {
-                let ask = tls.ask(&node, &name, request, RESPONSE_TIMEOUT);
-                let response = timeout(RESPONSE_TIMEOUT, ask).await.ok().and_then(Result::ok);
-                (name, response.and_then(|json| serde_json::from_slice(&json).ok()))
-            }));
-        }
-        ReplicaReport::new(store_id, replication.voters, asked.join_all().await)
+    pub fn gather<'a>(
+        node: &'a Handle,
+        tls: &'a StoreTls,
+        store_id: Option<&'a str>,
+        replication: &'a Replication,
+    ) -> BoxFuture<'a, ReplicaReport> {
+        Box::pin(async move {
+            let request = write_request(&Request::of_agent(Method::GET, PATH.to_owned()), &Params::default());
+            let replicas = replication.live_first(node).into_iter().take(ASKED_MAX);
+            let spares =
+                replication.spares.iter().filter(|it| !replication.replicas.contains(it)).take(ASKED_MAX);
+            let mut asked = JoinSet::new();
+            for name in replicas.chain(spares.cloned()) {
+                let (node, tls, request) = (node.clone(), tls.clone(), request.clone());
+                asked.spawn(task::boxed(async move {
+                    let ask = tls.ask(&node, &name, request, RESPONSE_TIMEOUT);
+                    let response = timeout(RESPONSE_TIMEOUT, ask).await.ok().and_then(Result::ok);
+                    (name, response.and_then(|json| serde_json::from_slice(&json).ok()))
+                }));
+            }
+            ReplicaReport::new(store_id, replication.voters, asked.join_all().await)
+        })
     }
 
     pub fn new(store_id: Option<&str>, wanted_voters: u8, mut responses: Responses) -> ReplicaReport {

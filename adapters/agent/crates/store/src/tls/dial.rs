@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::Method;
 use rustls::ClientConnection;
+use tidings_agent_runtime::task::BoxFuture;
 use tidings_agent_runtime::util::mutex::lock;
 use tidings_agent_web::params::Params;
 use tidings_agent_web::request::Request;
@@ -48,24 +49,26 @@ impl StoreTls {
     ///
     /// # Errors
     /// Only [`RequestError::AnswerLost`] means that the request may have been executed.
-    pub async fn ask(
-        &self,
-        node: &Handle,
-        host: &str,
+    pub fn ask<'a>(
+        &'a self,
+        node: &'a Handle,
+        host: &'a str,
         request: Bytes,
         within: Duration,
-    ) -> Result<Bytes, RequestError> {
-        let is_remote = host != node.config().name;
-        let call = Call { node, host, request: &request, within, expected: Mark::End };
-        if is_remote && let Some((_, response)) = self.try_tls(call).await? {
-            return Ok(response);
-        }
-        let exchange = async { node.ask_any_member(host, request, within).await?.whole().await };
-        tokio::select! {
-            biased;
-            () = self.plain_forbidden(), if is_remote => Err(lost(host, "this agent now requires TLS")),
-            response = exchange => response.map_err(|error| request_error(host, error)),
-        }
+    ) -> BoxFuture<'a, Result<Bytes, RequestError>> {
+        Box::pin(async move {
+            let is_remote = host != node.config().name;
+            let call = Call { node, host, request: &request, within, expected: Mark::End };
+            if is_remote && let Some((_, response)) = self.try_tls(call).await? {
+                return Ok(response);
+            }
+            let exchange = async { node.ask_any_member(host, request, within).await?.whole().await };
+            tokio::select! {
+                biased;
+                () = self.plain_forbidden(), if is_remote => Err(lost(host, "this agent now requires TLS")),
+                response = exchange => response.map_err(|error| request_error(host, error)),
+            }
+        })
     }
 
     /// Sends a request that the server upgrades to a channel.
