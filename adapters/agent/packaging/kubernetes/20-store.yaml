@@ -62,7 +62,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: tidings
-          image: tidings:0.5.0
+          image: tidings:0.6.0
           args:
             - agent
             - -node=$(NODE_NAME)
