@@ -13,6 +13,7 @@ pub mod fleet;
 pub mod node;
 pub mod packets;
 pub mod pair;
+pub mod results;
 pub mod srv;
 pub mod states;
 pub mod usage;

@@ -6,6 +6,8 @@
 pub mod node;
 #[path = "../../src/packets.rs"]
 pub mod packets;
+#[path = "../../src/results.rs"]
+pub mod results;
 #[path = "../../src/states.rs"]
 pub mod states;
 

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use tidings_benches::fleet::{self, Failure, Options, Spread};
+use tidings_benches::results::record_time;
 use tokio::time::sleep;
 
 /// After the agents agree, until their queues are empty.
@@ -20,8 +21,13 @@ async fn run(options: Options) -> Result<(), Failure> {
         return Err(format!("{kills} kills among {count} agents: at least one, and one agent has to remain"));
     }
     println!("{kills} of {count} agents killed one at a time; time until the last agent reports the failure");
-    println!("Tidings:   {}", measure(&options.beside()?, count, kills).await?);
-    println!("peer:      {}", measure(&options, count, kills).await?);
+    for (label, system, options) in [("Tidings:", "Tidings", options.beside()?), ("peer:", "", options)] {
+        let times = measure(&options, count, kills).await?;
+        println!("{label:11}{times}");
+        let what = format!("Time until all {count} agents have detected a `kill -9`");
+        record_time(system, &format!("{what}, median of {kills}"), times.median);
+        record_time(system, &format!("{what}, slowest of {kills}"), times.most);
+    }
     Ok(())
 }
 

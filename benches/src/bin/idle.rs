@@ -4,6 +4,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use tidings_benches::fleet::{self, Agent, Failure, Options, Spread};
+use tidings_benches::results::{record, record_time};
 
 /// After the agents agree, until joining has left no trace.
 const SETTLE: Duration = Duration::from_secs(15);
@@ -32,6 +33,10 @@ async fn run(options: Options) -> Result<(), Failure> {
     };
     println!("resident, KiB:           {}", kib(|usage| usage.resident));
     println!("private, KiB:            {}", kib(|usage| usage.anonymous));
+    let what = format!("Idle agent among {count}");
+    record_time("", &format!("{what}: CPU time per minute"), mean);
+    record("", &format!("{what}: resident memory"), kib(|usage| usage.resident).median as f64, "KiB");
+    record("", &format!("{what}: private memory"), kib(|usage| usage.anonymous).median as f64, "KiB");
     let proportional = agents.iter().map(Agent::proportional).collect::<Result<Vec<_>, _>>()?;
     let proportional = proportional.into_iter().map(|bytes| bytes >> 10).collect();
     println!("proportional (PSS), KiB: {}", Spread::of(proportional));

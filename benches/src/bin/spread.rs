@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use tidings_benches::fleet::{self, Agent, Failure, Options, Spread};
+use tidings_benches::results::{record, record_time};
 use tidings_benches::usage;
 use tidings_client::protocol::{Event, StreamRecord};
 use tokio::sync::mpsc::{self, UnboundedReceiver};
@@ -60,7 +61,11 @@ async fn run(options: Options) -> Result<(), Failure> {
         return Err("no event was delivered by all agents".into());
     }
     println!("{events} events through {count} agents, from the request to its arrival over RPC");
-    println!("at the last agent: {}", Spread::of(last));
+    let last = Spread::of(last);
+    println!("at the last agent: {last}");
+    record_time("", &format!("Time until an event reaches all {count} agents, median"), last.median);
+    let lost = (count * events).saturating_sub(ours.len() + others.len());
+    record("", &format!("Deliveries lost, for {events} events"), lost as f64, "");
     let all_others = agents.iter().filter(|agent| options.is_other(agent.number)).count();
     for (of, all, there) in
         [("", count - all_others, ours), (" that runs the other program", all_others, others)]
@@ -78,9 +83,11 @@ async fn run(options: Options) -> Result<(), Failure> {
         "CPU time:          {:.1?} per event, all agents together, including idle work",
         spent / events as u32
     );
+    record_time("", "CPU time per event, all agents together", spent / events as u32);
     if let (Some(sent), Some(received)) = (sent, received) {
         let kib = (received - sent) / 1024 / events as u64;
         println!("on loopback:       {kib} KiB per event, RPC included");
+        record("", "Traffic per event, all agents together", kib as f64, "KiB");
     }
     Ok(())
 }

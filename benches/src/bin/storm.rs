@@ -5,12 +5,13 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use tidings_benches::fleet::{self, Failure, Options, Spread};
+use tidings_benches::results::record_time;
 
 /// How long they are watched once they agree.
 const QUIET: Duration = Duration::from_secs(10);
 
 fn main() -> ExitCode {
-    fleet::measure(Duration::from_secs(180), &[200, 8], run)
+    fleet::measure(Duration::from_secs(600), &[200, 8], run)
 }
 
 async fn run(options: Options) -> Result<(), Failure> {
@@ -23,6 +24,8 @@ async fn run(options: Options) -> Result<(), Failure> {
     let agreed = start.elapsed();
     let storm = fleet::usage(&agents)?;
     println!("converged after {agreed:.2?}");
+    record_time("", &format!("Time until {count} agents have started and joined"), joined);
+    record_time("", &format!("Time until all {count} know each other"), agreed);
     let total: Duration = storm.iter().map(|usage| usage.cpu).sum();
     println!("CPU time until then: {total:.2?}, {:.1?} per agent", total / count as u32);
 

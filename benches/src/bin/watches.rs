@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tidings_benches::fleet::{self, Agent, Directory, Failure, Options, Process, Spread};
+use tidings_benches::results::{record, record_time};
 use tidings_benches::web::Connection;
 use tokio::net::UdpSocket;
 use tokio::task::JoinSet;
@@ -70,7 +71,9 @@ async fn run(options: Options) -> Result<(), Failure> {
         times.push(start.elapsed());
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    println!("a change wakes its {count} watchers in {}", Spread::of(times));
+    let times = Spread::of(times);
+    println!("a change wakes its {count} watchers in {times}");
+    record_time("", &format!("Time until a write has woken its {count} watchers, median"), times.median);
     Ok(())
 }
 
@@ -100,7 +103,10 @@ async fn print_memory(agents: &[Agent], watches: usize) -> Result<(), Failure> {
     tokio::time::sleep(Duration::from_secs(1)).await;
     let mib: Vec<f64> =
         fleet::usage(agents)?.iter().map(|it| it.resident as f64 / f64::from(1 << 20)).collect();
-    println!("{watches:>8} {:>16.1} {:>24.1}", mib[0], mib[1..].iter().sum::<f64>() / (mib.len() - 1) as f64);
+    let (host, others) = (mib[0], mib[1..].iter().sum::<f64>() / (mib.len() - 1) as f64);
+    println!("{watches:>8} {host:>16.1} {others:>24.1}");
+    record("", &format!("Resident memory with {watches} watches: store host"), host, "MiB");
+    record("", &format!("Resident memory with {watches} watches: each other agent"), others, "MiB");
     Ok(())
 }
 

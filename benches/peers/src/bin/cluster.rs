@@ -15,7 +15,8 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use foca::{AccumulatingRuntime, Config, Foca, Member, NoCustomBroadcast, PostcardCodec, Timer};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt as _, SeedableRng};
+use tidings_peers::results::record_time;
 use tidings_sim::bench::Scenario;
 use tidings_sim::speed::{Speed, growth, processor_time, resident_bytes};
 use tidings_sim::{Queue, address};
@@ -117,6 +118,16 @@ impl Cluster {
     }
 }
 
+fn record(system: &str, quiet: &Speed, crash: &Speed, agreed: bool) {
+    for (phase, speed) in [("Idle", quiet), ("After the crash", crash)] {
+        let cpu = speed.processor_time.unwrap_or(speed.wall_time);
+        record_time(system, &format!("{phase}: CPU time per event"), cpu.div_f64(speed.inputs.max(1) as f64));
+    }
+    if agreed {
+        record_time(system, "Virtual time until all members have detected the crash", crash.virtual_time);
+    }
+}
+
 fn foca(scenario: &Scenario) {
     let before = resident_bytes();
     let mut cluster = Cluster::converged(scenario.members);
@@ -133,6 +144,7 @@ fn foca(scenario: &Scenario) {
             agreed = cluster.all_count(scenario.members - scenario.crash - 1);
         }
     });
+    record("foca", &quiet, &crash, agreed);
     let outcome = if agreed { "" } else { ", and they do not agree" };
     println!("foca     {:6} crash  {crash}{outcome}", scenario.members);
 }
@@ -141,6 +153,7 @@ fn tidings(scenario: &Scenario) {
     let measured = scenario.measure(1, false);
     println!("Tidings  {:6} quiet  {}", scenario.members, measured.quiet);
     if let Some(crash) = measured.crash {
+        record("Tidings", &measured.quiet, &crash, measured.agreed);
         let outcome = if measured.agreed { "" } else { ", and they do not agree" };
         println!("Tidings  {:6} crash  {crash}{outcome}", scenario.members);
     }

@@ -19,6 +19,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use tidings_benches::fleet::{self, Failure, Options};
+use tidings_benches::results::{record, record_time};
 use tidings_benches::usage;
 use tokio::time::sleep;
 
@@ -54,7 +55,7 @@ async fn run(product: Product<'_>, options: &Options) -> Result<(), Failure> {
     let meter = Meter::read(&cluster)?;
     sleep(Duration::from_secs(seconds as u64)).await;
     let (idle, span) = meter.used(&cluster)?;
-    let mut bench = Bench { cluster, idle: idle.per(span), live: 0..0 };
+    let mut bench = Bench { system: product.to_string(), cluster, idle: idle.per(span), live: 0..0 };
     bench.print("idle, per second", bench.idle, "")?;
 
     let one_host = agents - 1..agents;
@@ -65,6 +66,7 @@ async fn run(product: Product<'_>, options: &Options) -> Result<(), Failure> {
 }
 
 struct Bench {
+    system: String,
     cluster: Cluster,
     /// Per second.
     idle: Cost,
@@ -104,6 +106,9 @@ impl Bench {
             Cost { cpu_ms: used.cpu_ms - self.idle.cpu_ms * span, kib: used.kib - self.idle.kib * span };
         let cost = net.per(if period.is_some() { count as f64 } else { 1.0 });
         self.print(name, cost, &format!(", {delays}, sent in {took:.1?}"))?;
+        if let Some(delay) = delays.median() {
+            record_time(&self.system, &format!("{name}: delay"), delay);
+        }
         self.cluster.verify(&self.live).await
     }
 
@@ -113,6 +118,9 @@ impl Bench {
             "  {name:24} CPU {:8.1} ms, traffic {:8.1} KiB, private memory {memory:4} MiB{more}",
             cost.cpu_ms, cost.kib
         );
+        record(&self.system, &format!("{name}: CPU time"), cost.cpu_ms, "ms");
+        record(&self.system, &format!("{name}: traffic"), cost.kib, "KiB");
+        record(&self.system, &format!("{name}: private memory"), memory as f64, "MiB");
         Ok(())
     }
 }

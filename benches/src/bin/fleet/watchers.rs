@@ -81,10 +81,16 @@ impl Watchers {
 /// In ascending order.
 pub(crate) struct Delays(Vec<Duration>);
 
+impl Delays {
+    pub(crate) fn median(&self) -> Option<Duration> {
+        self.0.get(self.0.len() / 2).copied()
+    }
+}
+
 impl fmt::Display for Delays {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let count = self.0.len();
-        match self.0.get(count / 2).zip(self.0.get(count * 99 / 100)) {
+        match self.median().zip(self.0.get(count * 99 / 100)) {
             Some((median, slow)) => write!(f, "delay {median:.1?} (median of {count}; 99%: {slow:.1?})"),
             None => f.write_str("no watched service changed"),
         }

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use tidings_benches::results::record;
+
 /// One measurement.
 pub(crate) struct Row {
     pub(crate) what: &'static str,
@@ -27,5 +29,8 @@ pub(crate) fn print(servers: &[(&str, Vec<Row>)]) {
     for (line, row) in servers[0].1.iter().enumerate() {
         let cells: String = servers.iter().map(|(_, rows)| rows[line].cells()).collect();
         println!("{:<48}{cells}", row.what);
+        for (name, rows) in servers {
+            record(name, row.what, rows[line].measured, rows[line].unit);
+        }
     }
 }

@@ -24,6 +24,8 @@ pub(crate) enum Endpoint {
 pub(crate) struct Target {
     /// The program's version, the number of replicas, and the role of the server.
     pub(crate) name: String,
+    /// A short name, for the published table.
+    pub(crate) column: &'static str,
     pub(crate) endpoint: Endpoint,
 }
 
@@ -51,7 +53,7 @@ pub(crate) async fn single(options: &Options, dir: &Path) -> Result<(Vec<Agent>,
     let agents = fleet::start_with_store(options, 2, dir).await?;
     let target = |i, role| {
         let name = format!("{}, 1 replica, {role}", version(options.program(i), "version")?);
-        Ok::<_, Failure>(Target { name, endpoint: Endpoint::Http(fleet::address(i, 8500)) })
+        Ok::<_, Failure>(Target { name, column: role, endpoint: Endpoint::Http(fleet::address(i, 8500)) })
     };
     Ok((agents, vec![target(0, "on the store host")?, target(1, "through another agent")?]))
 }
@@ -120,6 +122,14 @@ impl Server {
 }
 
 impl Cluster {
+    pub(crate) const fn name(&self) -> &'static str {
+        match self.product {
+            Product::Tidings => "Tidings",
+            Product::Consul => "Consul",
+            Product::Etcd => "etcd",
+        }
+    }
+
     fn start(
         product: Product,
         version: String,
@@ -179,7 +189,7 @@ impl Cluster {
 
     pub(crate) async fn target(&self) -> Result<Target, Failure> {
         let name = format!("{}, 3 replicas, through a follower", self.version);
-        Ok(Target { name, endpoint: self.roles().await?.1 })
+        Ok(Target { name, column: self.name(), endpoint: self.roles().await?.1 })
     }
 }
 

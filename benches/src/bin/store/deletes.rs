@@ -4,6 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use tidings_benches::fleet::{Failure, Options, Spread};
+use tidings_benches::results::record_time;
 use tokio::time::sleep;
 
 use crate::ROUNDS;
@@ -31,11 +32,10 @@ pub(crate) async fn run(
     for (cluster, results) in clusters.iter().zip(results) {
         let (cpu, delays): (Vec<_>, Vec<_>) = results.into_iter().unzip();
         println!("{}, deleting {keys} keys", cluster.version);
-        println!(
-            "  CPU time of all servers: {}\n  Slowest other write: {}",
-            Spread::of(cpu),
-            Spread::of(delays)
-        );
+        let (cpu, delays) = (Spread::of(cpu), Spread::of(delays));
+        println!("  CPU time of all servers: {cpu}\n  Slowest other write: {delays}");
+        record_time(cluster.name(), &format!("Deleting {keys} keys: CPU time of all servers"), cpu.median);
+        record_time(cluster.name(), &format!("Deleting {keys} keys: slowest other write"), delays.median);
     }
     Ok(())
 }

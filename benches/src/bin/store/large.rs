@@ -8,6 +8,7 @@ use std::sync::mpsc::{self, Receiver};
 use std::time::{Duration, Instant};
 
 use tidings_benches::fleet::{self, Agent, Failure, Options};
+use tidings_benches::results::record_time;
 use tidings_benches::web::Connection;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -145,12 +146,14 @@ impl Bystanders {
 
     async fn report(&mut self, step: &str) -> Result<(), Failure> {
         print!("{step}: {:.1?}", self.step_start.elapsed());
+        record_time("", step, self.step_start.elapsed());
         // A write that has waited for this step is about to return.
         sleep(Duration::from_millis(500)).await;
         for (name, results) in &self.clients {
             let slowest =
                 results.try_iter().try_fold(Duration::ZERO, |max, time| time.map(|time| time.max(max)))?;
             print!(", slowest {name} {} ms", slowest.as_millis());
+            record_time("", &format!("Slowest small {name}"), slowest);
         }
         println!();
         let now = counters(&self.agents).await?;

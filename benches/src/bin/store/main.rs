@@ -24,6 +24,7 @@ use std::time::Duration;
 use clusters::{Cluster, Target};
 use rustix::process::Signal;
 use tidings_benches::fleet::{self, Directory, Failure, Options, Spread};
+use tidings_benches::results::{record, record_time};
 use tidings_benches::usage::Usage;
 
 const ROUNDS: usize = 3;
@@ -84,7 +85,10 @@ async fn compare(
             for _ in 0..options.numbers[1].min(20) {
                 pauses.push(failover::pause(cluster, signal).await?);
             }
-            println!("  {}: {}", cluster.version, Spread::of(pauses));
+            let pauses = Spread::of(pauses);
+            println!("  {}: {pauses}", cluster.version);
+            record_time(cluster.name(), &format!("Pause in writes after {name}, median"), pauses.median);
+            record_time(cluster.name(), &format!("Pause in writes after {name}, longest"), pauses.most);
         }
     }
     Ok(())
@@ -113,6 +117,9 @@ async fn idle(clusters: &[Cluster]) -> Result<(), Failure> {
             "  {}: {resident:.1} MiB resident, {private:.1} MiB private, {percent:.2}% of a core",
             cluster.version
         );
+        record(cluster.name(), "Idle server: resident memory", resident, "MiB");
+        record(cluster.name(), "Idle server: private memory", private, "MiB");
+        record(cluster.name(), "Idle server: share of one core", percent, "%");
     }
     Ok(())
 }
@@ -131,8 +138,12 @@ async fn throughput(targets: &[Target], span: Duration) -> Result<(), Failure> {
                 rates.push(rate.map_err(|error| format!("{}: {error}", target.name))?);
             }
         }
-        let cells: String =
-            rates.into_iter().map(|rates| format!("{:>9}", Spread::of(rates).median)).collect();
+        let mut cells = String::new();
+        for (target, rates) in targets.iter().zip(rates) {
+            let median = Spread::of(rates).median;
+            cells += &format!("{median:>9}");
+            record(target.column, what, median as f64, "/s");
+        }
         println!("{what:<30}{cells}");
     }
     Ok(())

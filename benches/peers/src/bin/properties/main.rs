@@ -29,6 +29,8 @@ use std::process::Command;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use tidings_peers::results::record;
+
 use crate::member::{MEMBERS, now_ms};
 use crate::process::{Process, Traffic};
 use crate::systems::System;
@@ -165,7 +167,10 @@ fn latest_reply<'a>(members: impl IntoIterator<Item = &'a mut Process>) -> Resul
 fn report(label: &str, mut samples: Vec<f64>) {
     samples.sort_by(f64::total_cmp);
     let count = samples.len();
-    print!("  {label:36}{:10.1}", samples[(count - 1) / 2].midpoint(samples[count / 2]));
+    let median = samples[(count - 1) / 2].midpoint(samples[count / 2]);
+    let (measurement, unit) = label.rsplit_once(", ").unwrap_or((label, ""));
+    record("", measurement, median, unit);
+    print!("  {label:36}{median:10.1}");
     if let [min, .., max] = samples[..] {
         print!("  (median of {count}, {min:.1} to {max:.1})");
     }

@@ -10,7 +10,7 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
