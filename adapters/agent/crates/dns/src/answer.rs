@@ -244,6 +244,7 @@ impl Lookup<'_> {
             return self.nothing_of_this_type();
         }
         let mut reached = Reached::new(kind, self.records_max);
+        reached.reserve(found.len());
         self.follow_all(ttl, found, 0, &mut reached);
         let shortened = reached.is_full;
         let mut answers = reached.records(owner);
@@ -293,8 +294,13 @@ impl Lookup<'_> {
 
     /// An SRV record per instance, with the targets' addresses and the nodes' TXT records, without duplicates.
     fn locations(&self, owner: &Name, found: &[Usable<'_>], ttl: u32) -> Reply {
-        let mut reply = Reply { counted: true, ..Reply::of(Vec::new()) };
+        let expected = found.len().min(self.records_max);
+        let mut reply = Reply { counted: true, ..Reply::of(Vec::with_capacity(expected)) };
         let (mut known, mut targets, mut nodes) = (Set::default(), Set::default(), Set::default());
+        reply.additionals.reserve(expected);
+        known.reserve(expected);
+        targets.reserve(expected);
+        nodes.reserve(expected);
         let (mut followed, mut room) = (0, self.records_max * RECORD_MIN);
         for usable in found {
             let Usable { host, port, weight, .. } = *usable;

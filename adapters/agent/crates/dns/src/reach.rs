@@ -61,6 +61,11 @@ impl Reached {
         Reached { kind, found, known, ttl: u32::MAX, max, is_full: false, followed: 0 }
     }
 
+    pub(super) fn reserve(&mut self, instances: usize) {
+        self.found.reserve(instances.min(self.max));
+        self.known.reserve(instances.min(self.max));
+    }
+
     fn put(&mut self, data: Data) {
         if self.known.contains(&data) {
             return;
