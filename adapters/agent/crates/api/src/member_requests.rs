@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tidings_agent_member::control::Control;
 use tidings_agent_member::federation::{self, Federation};
 use tidings_agent_runtime::log::ConditionLog;
-use tidings_agent_runtime::task;
+use tidings_agent_runtime::task::{self, BoxFuture};
 use tidings_agent_runtime::util::listen;
 use tidings_agent_runtime::util::quote::Quoted;
 use tidings_agent_store::forward::{frames, leader_search, read_request, write_answer};
@@ -44,18 +44,23 @@ pub(crate) async fn serve_all<F>(
 }
 
 /// Serves an agent that neither hosts the store nor is a gateway, until aborted.
-pub async fn serve_self_checks(requests: mpsc::Receiver<MemberRequest>, operator: Operator) {
-    let serve = |MemberRequest { body, reply, .. }| {
-        let operator = operator.clone();
-        async move {
-            if body == self_check::REQUEST {
-                self_check::answer(&operator, reply).await;
-            } else {
-                reply.refuse("it neither hosts the store nor is a gateway");
+pub fn serve_self_checks(
+    requests: mpsc::Receiver<MemberRequest>,
+    operator: Operator,
+) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let serve = |MemberRequest { body, reply, .. }| {
+            let operator = operator.clone();
+            async move {
+                if body == self_check::REQUEST {
+                    self_check::answer(&operator, reply).await;
+                } else {
+                    reply.refuse("it neither hosts the store nor is a gateway");
+                }
             }
-        }
-    };
-    serve_all(requests, serve).await;
+        };
+        serve_all(requests, serve).await;
+    })
 }
 
 pub(crate) struct Peers {

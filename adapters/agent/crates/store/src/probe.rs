@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use http::{Method, StatusCode};
+use tidings_agent_runtime::task::BoxFuture;
 use tidings_agent_web::request::Request;
 use tokio::time::timeout;
 
@@ -19,22 +20,24 @@ const TIMEOUT: Duration = Duration::from_secs(4);
 impl StoreService {
     /// # Errors
     /// What a client would get, whatever its token. A cluster without a store has no error.
-    pub async fn probe(&self) -> Result<(), ApiError> {
-        let argument = format!("info/{}", session::PROBED);
-        let path = format!("/v1/session/{argument}");
-        let request = Request { argument, ..Request::of_agent(Method::GET, path) };
-        let request = StoreRequest::of_client(&request);
-        let here = |backend| api::execute(&self.agent, backend, &request);
-        let read = self.retry(&request, || Progress::within(RETRY_TIME), here);
-        match timeout(TIMEOUT, read).await.map_err(|_| StoreError::NoLeader)? {
-            Ok(Served::Here(response) | Served::Forwarded(response)) => match response.status {
-                // The probe has no token, so a denial also shows that the store serves requests.
-                StatusCode::OK | StatusCode::FORBIDDEN => Ok(()),
-                _ => Err(response.into()),
-            },
-            // `doctor` has a separate finding for an agent that lacks the others' etcd settings.
-            Err(ApiError::Store(StoreError::NoStore { .. })) => Ok(()),
-            Err(error) => Err(error),
-        }
+    pub fn probe(&self) -> BoxFuture<'_, Result<(), ApiError>> {
+        Box::pin(async move {
+            let argument = format!("info/{}", session::PROBED);
+            let path = format!("/v1/session/{argument}");
+            let request = Request { argument, ..Request::of_agent(Method::GET, path) };
+            let request = StoreRequest::of_client(&request);
+            let here = |backend| api::execute(&self.agent, backend, &request);
+            let read = self.retry(&request, || Progress::within(RETRY_TIME), here);
+            match timeout(TIMEOUT, read).await.map_err(|_| StoreError::NoLeader)? {
+                Ok(Served::Here(response) | Served::Forwarded(response)) => match response.status {
+                    // The probe has no token, so a denial also shows that the store serves requests.
+                    StatusCode::OK | StatusCode::FORBIDDEN => Ok(()),
+                    _ => Err(response.into()),
+                },
+                // `doctor` has a separate finding for an agent that lacks the others' etcd settings.
+                Err(ApiError::Store(StoreError::NoStore { .. })) => Ok(()),
+                Err(error) => Err(error),
+            }
+        })
     }
 }

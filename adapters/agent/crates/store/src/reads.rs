@@ -217,7 +217,7 @@ impl StoreBackend {
     ) -> Result<ReadResult, StoreError> {
         if let StoreBackend::Etcd(it) = self {
             let is_list = !matches!(target, ReadTarget::Key(_) | ReadTarget::Session(_));
-            return bulk::poll_now_if(is_list, Box::pin(it.read(target, since, stale))).await;
+            return bulk::poll_now_if(is_list, it.read(target, since, stale)).await;
         }
         let read = |store: &Store| copy(store, &target, bulk::ITEMS).ok_or_else(|| Snapshot::of(store));
         Ok(match self.view(Some(&target).zip(since), stale, read).await?.expect("the data is not in etcd") {

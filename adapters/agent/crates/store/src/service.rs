@@ -178,7 +178,7 @@ impl StoreService {
         tokio::select! {
             biased;
             result = self.retry(request, Progress::new, here) => result,
-            response = async { boxed(self.forwarder.stale_response(request)).await }, if has_fallback => {
+            response = async { self.forwarder.stale_response(request).await }, if has_fallback => {
                 Ok(Served::Forwarded(response))
             }
         }

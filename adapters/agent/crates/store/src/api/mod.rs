@@ -13,7 +13,7 @@ pub mod txn;
 use std::sync::Arc;
 
 use tidings_agent_access::{Caller, Need, Resource};
-use tidings_agent_runtime::task::boxed;
+use tidings_agent_runtime::task::{BoxFuture, boxed};
 use tidings_agent_web::audit;
 use tidings_agent_web::request::Request;
 use tidings_agent_web::response::Response;
@@ -22,21 +22,23 @@ use self::call::{Call, Context};
 use super::request::{StoreRequest, Subject, scope_of};
 use super::{ApiError, StoreBackend, StoreError};
 
-pub(super) async fn execute(
-    agent: &Context,
-    backend: &Arc<StoreBackend>,
-    request: &StoreRequest<'_>,
-) -> Result<Response, ApiError> {
-    let scope = scope_of(&request.http);
-    backend.load_token(&agent.gate, request.http.credentials.identity, scope).await;
-    let mut caller = agent.gate.identify_for(request.http.credentials, scope);
-    let mut result = handle(&Call { agent, backend, caller: &caller, wait: request.wait }, request).await;
-    // The ACLs were reloaded while the query waited.
-    if request.wait.is_some() && result.is_ok() && caller.is_outdated() {
-        caller = agent.gate.authenticate_for(request.http.credentials, scope).await;
-        result = handle(&Call { agent, backend, caller: &caller, wait: None }, request).await;
-    }
-    audited(agent.name(), &caller, &request.http, result)
+pub(super) fn execute<'a>(
+    agent: &'a Context,
+    backend: &'a Arc<StoreBackend>,
+    request: &'a StoreRequest<'_>,
+) -> BoxFuture<'a, Result<Response, ApiError>> {
+    Box::pin(async move {
+        let scope = scope_of(&request.http);
+        backend.load_token(&agent.gate, request.http.credentials.identity, scope).await;
+        let mut caller = agent.gate.identify_for(request.http.credentials, scope);
+        let mut result = handle(&Call { agent, backend, caller: &caller, wait: request.wait }, request).await;
+        // The ACLs were reloaded while the query waited.
+        if request.wait.is_some() && result.is_ok() && caller.is_outdated() {
+            caller = agent.gate.authenticate_for(request.http.credentials, scope).await;
+            result = handle(&Call { agent, backend, caller: &caller, wait: None }, request).await;
+        }
+        audited(agent.name(), &caller, &request.http, result)
+    })
 }
 
 async fn handle(call: &Call<'_>, request: &StoreRequest<'_>) -> Result<Response, ApiError> {

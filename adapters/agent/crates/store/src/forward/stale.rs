@@ -8,6 +8,7 @@ use http::StatusCode;
 use percent_encoding::percent_decode_str;
 use serde::Deserialize;
 use tidings_agent_access::{Caller, Credentials, Level, Resource, Scope};
+use tidings_agent_runtime::task::BoxFuture;
 use tidings_agent_runtime::threads::bulk;
 use tidings_agent_web::params::Params;
 use tidings_agent_web::request::Request;
@@ -53,40 +54,43 @@ fn wait_of(request: &StoreRequest<'_>) -> WaitOptions {
 impl Forwarder {
     /// Answers a stale read from the cache or from another replica, which spares the client the retries of a request that
     /// is bound to fail. Never returns while the store is reachable.
-    pub(crate) async fn stale_response(&self, request: &StoreRequest<'_>) -> Response {
-        let WaitOptions { index, end } = wait_of(request);
-        let from_cache = async {
-            // As with the store, a blocking query waits for a later index, and never gets an earlier one.
-            let has_later = self.known_for(request).is_some_and(|known| known.index > index);
-            sleep_until(if has_later { Instant::now() } else { end }.max(Instant::now() + GRACE)).await;
-            while !self.is_lost() {
-                sleep(PAUSE).await;
-            }
-            self.recall(request)
-        };
-        let from_replica = async {
-            let _ = timeout_at(end, lasting_outage(&self.0.tracker)).await;
-            // The cache responds first.
-            let is_cached = self.known_for(request).is_some();
-            sleep_until(if is_cached { end.max(Instant::now()) } else { Instant::now() } + 2 * GRACE).await;
-            let mut pause = FAILOVER_TIME;
-            loop {
-                match if self.is_lost() { self.ask_replicas(&request.http, index).await } else { None } {
-                    Some((response, found)) if found > index || Instant::now() >= end => return response,
-                    // Without a leader, nothing changes.
-                    Some(_) => sleep_until(end).await,
-                    None => {
-                        sleep(pause.min(end - Instant::now()).max(PAUSE)).await;
-                        pause = pause.saturating_mul(4);
+    pub(crate) fn stale_response<'a>(&'a self, request: &'a StoreRequest<'_>) -> BoxFuture<'a, Response> {
+        Box::pin(async move {
+            let WaitOptions { index, end } = wait_of(request);
+            let from_cache = async {
+                // As with the store, a blocking query waits for a later index, and never gets an earlier one.
+                let has_later = self.known_for(request).is_some_and(|known| known.index > index);
+                sleep_until(if has_later { Instant::now() } else { end }.max(Instant::now() + GRACE)).await;
+                while !self.is_lost() {
+                    sleep(PAUSE).await;
+                }
+                self.recall(request)
+            };
+            let from_replica = async {
+                let _ = timeout_at(end, lasting_outage(&self.0.tracker)).await;
+                // The cache responds first.
+                let is_cached = self.known_for(request).is_some();
+                sleep_until(if is_cached { end.max(Instant::now()) } else { Instant::now() } + 2 * GRACE)
+                    .await;
+                let mut pause = FAILOVER_TIME;
+                loop {
+                    match if self.is_lost() { self.ask_replicas(&request.http, index).await } else { None } {
+                        Some((response, found)) if found > index || Instant::now() >= end => return response,
+                        // Without a leader, nothing changes.
+                        Some(_) => sleep_until(end).await,
+                        None => {
+                            sleep(pause.min(end - Instant::now()).max(PAUSE)).await;
+                            pause = pause.saturating_mul(4);
+                        }
                     }
                 }
+            };
+            tokio::select! {
+                biased;
+                Some(response) = from_cache => response,
+                response = from_replica => response,
             }
-        };
-        tokio::select! {
-            biased;
-            Some(response) = from_cache => response,
-            response = from_replica => response,
-        }
+        })
     }
 
     /// A backup from any replica, unless the store is reachable.
