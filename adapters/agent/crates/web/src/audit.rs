@@ -7,6 +7,7 @@ use super::request::Request;
 use super::response::Response;
 
 const FILTERED: &str = "x-consul-results-filtered-by-acls";
+const HIDDEN: &str = "x-tidings-hidden";
 /// Paths below it may have a secret in them, as in Consul's first API for tokens.
 const ACL: &str = "/v1/acl/";
 /// Logged like reads: they come every few seconds, and would bury the changes.
@@ -36,7 +37,12 @@ pub fn mark_hidden(caller: &Caller, resources: &[Resource], prefix: &[u8], answe
         format!("{}={extent}", resource.as_str())
     };
     let hidden: Vec<String> = resources.iter().filter(is_limited).map(describe).collect();
-    if hidden.is_empty() { answer } else { answer.with("x-tidings-hidden", hidden.join(", ")) }
+    if hidden.is_empty() { answer } else { answer.with(HIDDEN, hidden.join(", ")) }
+}
+
+/// Whether [`mark_hidden`] found that the client may read no KV key under the prefix.
+pub(super) fn hides_all_keys(response: &Response) -> bool {
+    response.headers.iter().any(|(name, value)| name == HIDDEN && value == "key=all")
 }
 
 /// Logs a request that `agent` has handled, and adds the headers that explain its ACL decisions.

@@ -8,6 +8,7 @@ use tidings_agent_access::ProofCache;
 use tidings_agent_runtime::threads::bulk;
 
 use super::access::credentials;
+use super::audit;
 use super::params::Params;
 use super::request::{Api, Head, Peer, Request};
 use super::response::{Body, INDEX, written};
@@ -20,6 +21,8 @@ pub struct Reply {
     /// The index for a blocking query; 0 if the response has none.
     pub index: u64,
     pub body: Bytes,
+    /// A list of KV keys is empty because of the ACLs.
+    pub hides_all_keys: bool,
 }
 
 /// Reads `path` with the permissions of a client on the loopback address that sends these headers and no certificate.
@@ -36,6 +39,7 @@ pub async fn get(api: &impl Api, path: &str, query: &str, headers: &HeaderMap) -
         }
     };
     let (mut status, index) = (response.status, response.number(INDEX).unwrap_or(0));
+    let hides_all_keys = audit::hides_all_keys(&response);
     let is_large = response.body.exceeds(bulk::BYTES);
     let body = match response.body {
         Body::Empty => Bytes::new(),
@@ -48,5 +52,5 @@ pub async fn get(api: &impl Api, path: &str, query: &str, headers: &HeaderMap) -
             format!("the response is larger than the limit of {BODY_MAX} bytes").into()
         }
     };
-    Reply { status, index, body }
+    Reply { status, index, body, hides_all_keys }
 }

@@ -112,6 +112,19 @@ fn a_reload_replaces_the_watches_of_an_agent_without_http() {
 }
 
 #[test]
+fn a_prefix_that_acls_hide_is_reported() {
+    let watch = |file, token| recorded(file, json!({ "type": "keyprefix", "prefix": file, "token": token }));
+    let watches = [watch("allowed", "s3cret-of-the-operator"), watch("hidden", "")];
+    let site = Site::start(&json!({
+        "http_addr": "127.0.0.1:0", "http_token": "s3cret-of-the-operator", "access": { "enforce": true }, "watches": watches,
+    }));
+    inputs(&site, "allowed", "null");
+    inputs(&site, "hidden", "null");
+    site.agent.wait_for("ACLs hide all keys from the watch of /v1/kv/hidden", 1);
+    assert_eq!(site.agent.printed().matches("ACLs hide all keys").count(), 1);
+}
+
+#[test]
 fn a_watch_has_only_the_permissions_of_its_token() {
     let watch = |file, token| recorded(file, json!({ "type": "key", "key": file, "token": token }));
     let watches =

@@ -126,7 +126,7 @@ async fn get(call: &Call<'_>, request: &Request, key: Bytes) -> Result<Response,
     if matches!(&answer.body, Body::Written(json) if json.plain() == "[]") && !(keys && key.is_empty()) {
         (answer.status, answer.body) = (StatusCode::NOT_FOUND, Body::Empty);
     }
-    Ok(if keys { mark_hidden(caller, &[Resource::Key], &key, answer) } else { answer })
+    Ok(if keys || recurse { mark_hidden(caller, &[Resource::Key], &key, answer) } else { answer })
 }
 
 fn indexed(index: u64, Response { status, body, .. }: Response) -> Response {

@@ -178,8 +178,13 @@ impl<A: Api> Watch<A> {
         let mut retry = RETRY_MIN;
         let mut logged = None;
         loop {
-            let local::Reply { status, index, body } =
+            let local::Reply { status, index, body, hides_all_keys } =
                 local::get(api, path, &cursor.next_params(), &headers).await;
+            let was_hidden = std::mem::replace(&mut lock(&self.status).hides_all_keys, hides_all_keys);
+            if hides_all_keys && !was_hidden {
+                let advice = "give the watch a 'token' with key:read";
+                api.log().warn(SOURCE, format_args!("ACLs hide all keys from the watch of {path}; {advice}"));
+            }
             let read = bulk::run_if(body.len() > bulk::BYTES, || cursor.advance(status, index, &body)).await;
             let read = read.map_err(|error| format!("Cannot watch {path}: {error}"));
             lock(&self.status).read_problem = read.as_ref().err().cloned();

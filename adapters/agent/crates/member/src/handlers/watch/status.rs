@@ -11,6 +11,7 @@ pub(super) struct Status {
     pub(super) handler_problem: Option<String>,
     /// Its handler has finished at least once. The first successful read always invokes it.
     pub(super) has_run: bool,
+    pub(super) hides_all_keys: bool,
 }
 
 /// The status of each configured watch. Clones share them.
