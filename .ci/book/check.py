@@ -22,6 +22,11 @@ SEARCHES = {
     "retry_join": "configuration.html",
     "zone_key": "dns.html",
     "leader election": "locks.html",
+    "secure three server cluster": "production.html",
+    "run script when key changes": "handlers.html",
+    "cron job one host": "locks.html",
+    "replace dead server": "troubleshooting.html",
+    "drain": "services.html",
     "roll back": "upgrading.html",
 }
 

@@ -330,7 +330,7 @@ pub(crate) async fn run(
             let _ = writeln!(
                 terminal.stderr,
                 "Add the new key to the configuration of every agent that does not use -keyring-file. `tidings keys \
-                 -list` shows the key."
+                 -list` shows the key.\nIf you use bundles, run `tidings init -update DIR` instead."
             );
             Ok(0)
         }
