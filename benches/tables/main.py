@@ -23,9 +23,10 @@ def setup() -> str:
     libraries = [f"{it['name']} {it['version']}" for it in packages if it["name"] in ("foca", "chitchat", "memberlist-proto")]
     models = re.findall(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text()) or [platform.machine()]
     memory = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / 2**30
+    # Serf 0.9.4 calls itself 0.8.2, so its version comes from the package.
     return (
         f"- **Tidings:** {version('tidings version')}, in the `release` profile, built with Rust {version('rustc --version')}\n"
-        f"- **Other systems:** Serf {version('serf version')}, Consul {version('consul version')}, etcd {version('etcd --version')}\n"
+        f"- **Other systems:** Serf {version('dpkg-query --show serf')}, Consul {version('consul version')}, etcd {version('etcd --version')}\n"
         f"- **Other libraries:** {', '.join(libraries)}\n"
         f"- **Hardware:** {models[0]}, {len(os.sched_getaffinity(0))} cores, {memory:.0f} GiB of memory"
     )
