@@ -61,6 +61,8 @@ async fn run(options: Options) -> Result<(), Failure> {
         }
         print_memory(&agents, count * end).await?;
     }
+    // On a busy machine, the agent has closed the idle connection by now.
+    writer = Connection::open(fleet::address(0, 8500), 0).await.map_err(text)?;
     let mut times = Vec::new();
     for change in 1..=CHANGES {
         let (key, start) = (change * 7919 % keys, Instant::now());
