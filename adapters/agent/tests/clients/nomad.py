@@ -123,6 +123,8 @@ def survives_a_store_outage(agents: Cluster, page: str) -> None:
     # A consistent read fails after 7 s, and so would the template's blocking query.
     assert agents.call("GET", "kv/config/greeting", agent=AGENTS[1])[0] == 500
     agents.start_agent(0)
+    # The store is reachable before its host has rejoined, but until then that agent knows no services.
+    until("the store host has rejoined", lambda: agents.passing("web", "v1"))
     assert agents.call("PUT", "kv/config/greeting", "back")[0] == 200
     until("the template follows the key again", lambda: call("GET", page) == (200, "back 5432"))
     assert "No cluster leader" not in agents.log("nomad")

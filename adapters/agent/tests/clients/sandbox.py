@@ -91,7 +91,7 @@ class Cluster:
         flags = [f"-node=n{n}", f"-bind=127.0.0.1:{7946 + n}", f"-rpc-addr=127.0.0.1:{7373 + n}", f"-encrypt={self.key}",
                  f"-http-addr={AGENTS[n]}", f"-dns-addr=127.0.0.1:{8600 + n}", f"-data-dir=n{n}", "-log-level=debug",
                  "-config-file=tidings.hcl", "-retry-join=127.0.0.1:7946" if n or self.replicas else "-store"]
-        process = self.spawn(f"n{n}", [self.tidings, "agent", *flags])
+        process = self.spawn(f"n{n}", [self.tidings, "agent", *flags, f"-snapshot=n{n}.snapshot"])
         if n == 0:
             self.store_host = process
         until(f"agent n{n} reaches the store", lambda: self.call("GET", "kv/none", agent=AGENTS[n])[0] == 404)
