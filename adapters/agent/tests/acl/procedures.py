@@ -159,7 +159,7 @@ def replace_servers(it: SecuredCluster, lost: list[Host]) -> None:
     (host,) = it.servers
     for old in lost:
         remove = documented("hosts.md", "tidings force-leave HOST", HOST=old.name)
-        until("the server has joined", lambda: it.reader.name in host.run("tidings members", check=False))
+        until("the server has joined", lambda: it.reader.name in host.run("tidings members", check=False).split())
         host.run(remove)
     for _ in range(2):
         it.add_host(is_server=True).start()
