@@ -47,7 +47,7 @@ def number(pattern: str, output: str) -> float:
 
 def serf() -> Iterator[Cell]:
     yield from recorded("detect 50 10 --serf", "Serf")
-    for command in ("storm 100 8", "spread 50 1000 50", "idle 50 30"):
+    for command in ("storm 100 8", "spread 50 1000 50", "idle 50 30", "crowd 1000 30"):
         yield from recorded(command)
         yield from recorded(f"{command} --serf", "Serf")
 

@@ -99,7 +99,7 @@ fn pings(c: &mut Criterion) {
 }
 
 fn one_update(c: &mut Criterion) {
-    let mut group = c.benchmark_group("a member is alive");
+    let mut group = c.benchmark_group("an alive message");
     let bytes = alive(1, 7);
     let ours = Message::decode(&bytes).expect("a good message");
     let decode = |bytes: &[u8]| {

@@ -87,7 +87,7 @@ impl<T: Identity + Serialize + DeserializeOwned + 'static> Peer<T> {
 
 /// A ping comes in, its ack goes out. Senders change with each packet.
 fn ping_to_ack(c: &mut Criterion) {
-    let mut group = c.benchmark_group("ping in, ack out");
+    let mut group = c.benchmark_group("a ping and its ack");
     for members in SIZES {
         let mut bench = Bench::quiet(members);
         let pings = packets::pings(PACKETS, members);
@@ -124,7 +124,7 @@ where
 /// A packet with one new update, until the node has queued it for others. Ours sends it on at
 /// once, too, and has the tags and versions of the member to compare.
 fn news(c: &mut Criterion) {
-    let mut group = c.benchmark_group("an update that is news");
+    let mut group = c.benchmark_group("a new membership update");
     for members in SIZES {
         let mut bench = Bench::quiet(members);
         let mut incarnation = 1;

@@ -4,14 +4,14 @@
 //! The agent joins them, and is watched once that has left no trace.
 //!
 //! The other members have their own sockets, and together constantly need about a fifth of a core. If a busy machine
-//! gives them less, they mark each other as failed. The agent then fails to join, or the first line of output shows too
-//! few members alive.
+//! gives them less, they mark each other as failed. The run then fails.
 
 use std::process::ExitCode;
 use std::time::Duration;
 
 use tidings_benches::crowd;
 use tidings_benches::fleet::{self, Agent, Failure, Options};
+use tidings_benches::results::{record, record_time};
 use tidings_benches::usage::Usage;
 
 /// Between two looks at how many members the agent knows.
@@ -40,13 +40,21 @@ async fn run(options: Options) -> Result<(), Failure> {
     tokio::time::sleep(Duration::from_secs(seconds as u64)).await;
     let after = (agent.usage()?, own_usage()?);
     let alive = agent.alive().await?;
-    println!("one agent that sees {alive} of {members} members alive, measured for {seconds} s");
+    if alive != members {
+        return Err(format!("only {alive} of {members} members are alive; try again on an idle machine"));
+    }
+    println!("one agent among {members} members, measured for {seconds} s");
     let share = |before: Usage, after: Usage| (after.cpu - before.cpu).as_secs_f64() / seconds as f64 * 100.0;
     let mib = |bytes: u64| bytes as f64 / f64::from(1 << 20);
     println!("CPU:           {:.2} % of a core", share(before.0, after.0));
     println!("resident:      {:.1} MiB", mib(after.0.resident));
     println!("private:       {:.1} MiB", mib(after.0.anonymous));
     println!("other members: {:.1} % of a core in total", share(before.1, after.1));
+    let what = format!("Idle agent among {members}");
+    let per_minute = (after.0.cpu - before.0.cpu).mul_f64(60.0 / seconds as f64);
+    record_time("", &format!("{what}: CPU time per minute"), per_minute);
+    record("", &format!("{what}: resident memory"), mib(after.0.resident), "MiB");
+    record("", &format!("{what}: private memory"), mib(after.0.anonymous), "MiB");
     Ok(())
 }
 

@@ -59,10 +59,10 @@ async fn run(product: Product<'_>, options: &Options) -> Result<(), Failure> {
     bench.print("idle, per second", bench.idle, "")?;
 
     let one_host = agents - 1..agents;
-    bench.phase(&format!("registering {instances}"), instances, None, one_host.clone()).await?;
+    bench.phase(&format!("registering {instances} instances"), instances, None, one_host.clone()).await?;
     let period = Some(Duration::from_secs(1) / rate as u32);
     bench.phase("per replacement", rate * seconds, period, one_host).await?;
-    bench.phase("the same, with watchers", rate * seconds, period, 0..agents).await
+    bench.phase("per watched replacement", rate * seconds, period, 0..agents).await
 }
 
 struct Bench {
@@ -115,7 +115,7 @@ impl Bench {
     fn print(&self, name: &str, cost: Cost, more: &str) -> Result<(), Failure> {
         let memory = self.cluster.usage()?.anonymous >> 20;
         println!(
-            "  {name:24} CPU {:8.1} ms, traffic {:8.1} KiB, private memory {memory:4} MiB{more}",
+            "  {name:28} CPU {:8.1} ms, traffic {:8.1} KiB, private memory {memory:4} MiB{more}",
             cost.cpu_ms, cost.kib
         );
         record(&self.system, &format!("{name}: CPU time"), cost.cpu_ms, "ms");

@@ -65,17 +65,18 @@ async fn run(program: &Program, span: Duration) -> Result<Vec<Row>, Failure> {
     let services: Vec<_> = instances("ten", 10).chain(instances("hundred", 100)).collect();
     let bench = Bench { server: Server::start(program, 0, &services).await?, span };
     let mut rows = bench.health().await?;
-    rows.push(bench.srv("SRV of 10 instances", "ten.service.consul").await?);
-    rows.push(bench.srv("SRV of 100 instances, as many as fit", "hundred.service.consul").await?);
+    rows.push(bench.srv("SRV lookups, 10 instances", "ten.service.consul").await?);
+    rows.push(bench.srv("SRV lookups, 100 instances", "hundred.service.consul").await?);
     let replace: MakeRequest = |client, n| {
         let id = format!("hundred-{}", (client * 6 + n) % 100);
         ("PUT", REGISTER.to_owned(), service("hundred", &id, n + 1))
     };
-    rows.push(bench.rate("registrations among 100 instances", replace).await?);
+    rows.push(bench.rate("registrations, 100 instances", replace).await?);
     // Each has its own service, because Consul keeps a check's status when it is registered again.
-    for (count, what) in
-        [(100, "last of 100 blocking queries woken"), (MANY, "last of 10,000 blocking queries woken")]
-    {
+    for (count, what) in [
+        (100, "waking 100 blocking queries on a service"),
+        (MANY, "waking 10,000 blocking queries on a service"),
+    ] {
         let name = format!("watched-by-{count}");
         let change = Change {
             before: (REGISTER, &service(&name, &name, 1)),
@@ -89,15 +90,15 @@ async fn run(program: &Program, span: Duration) -> Result<Vec<Row>, Failure> {
 
     let services: Vec<_> = (10..MANY).map(|i| numbered_service(i, i)).chain(instances("ten", 10)).collect();
     let bench = Bench { server: Server::start(program, 1, &services).await?, span };
-    rows.push(bench.memory("memory with 10,000 services")?);
+    rows.push(bench.memory("resident memory with 10,000 services")?);
     let replace: MakeRequest =
         |client, n| ("PUT", REGISTER.to_owned(), numbered_service((client * 625 + n) % MANY, n + 1));
-    rows.push(bench.rate("registrations among 10,000 services", replace).await?);
+    rows.push(bench.rate("registrations, 10,000 services", replace).await?);
     let mixed: MakeRequest = |client, n| match n % 100 {
         99 => ("PUT", REGISTER.to_owned(), numbered_service(client, n)),
         _ => health_of("ten", ""),
     };
-    rows.push(bench.rate("health of 10 instances, while others register", mixed).await?);
+    rows.push(bench.rate("health lookups during registrations", mixed).await?);
     drop(bench);
 
     let bench = Bench { server: Server::start(program, 2, &[]).await?, span };
@@ -135,10 +136,12 @@ pub(crate) struct Bench {
 impl Bench {
     async fn health(&self) -> Result<Vec<Row>, Failure> {
         let requests: [(_, MakeRequest); 4] = [
-            ("health of 10 instances, repeated", |_, _| health_of("ten", "")),
-            ("health of 10 instances, uncached", |client, n| health_of("ten", &format!("&x={client}-{n}"))),
-            ("health of 100 instances, repeated", |_, _| health_of("hundred", "")),
-            ("health of 100 instances, uncached", |client, n| {
+            ("health lookups, 10 instances, repeated", |_, _| health_of("ten", "")),
+            ("health lookups, 10 instances, uncached", |client, n| {
+                health_of("ten", &format!("&x={client}-{n}"))
+            }),
+            ("health lookups, 100 instances, repeated", |_, _| health_of("hundred", "")),
+            ("health lookups, 100 instances, uncached", |client, n| {
                 health_of("hundred", &format!("&x={client}-{n}"))
             }),
         ];

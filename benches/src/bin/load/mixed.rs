@@ -20,9 +20,9 @@ const INSTANCES: usize = 20_000;
 const PAUSE: Duration = Duration::from_millis(4);
 /// The filter selects one instance in a hundred.
 const LOADS: [(&str, Option<&str>); 3] = [
-    ("idle", None),
-    ("all keys", Some("/v1/kv/?recurse")),
-    ("filtered health", Some("/v1/health/service/large?filter=Service.Meta.shard==7")),
+    ("no large read", None),
+    ("reading all keys", Some("/v1/kv/?recurse")),
+    ("filtered health lookup", Some("/v1/health/service/large?filter=Service.Meta.shard==7")),
 ];
 
 pub(crate) async fn run(program: &Program, span: Duration) -> Result<Vec<Row>, Failure> {

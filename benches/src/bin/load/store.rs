@@ -17,15 +17,15 @@ pub(crate) async fn run(bench: &Bench) -> Result<Vec<Row>, Failure> {
     let mut rows =
         vec![bench.rate("KV writes, synced to disk", write).await?, bench.rate("KV reads", read).await?];
     let change = Change { before: ("/v1/kv/one", "1"), read: "/v1/kv/one", change: ("/v1/kv/one", "2") };
-    rows.push(waiters::wake(bench, 100, "last of 100 blocking KV reads woken", &change).await?);
+    rows.push(waiters::wake(bench, 100, "waking 100 blocking queries on a key", &change).await?);
     bench.connect(0).await?.fill(KEYS, 100).await.map_err(broken)?;
-    rows.push(bench.memory("memory with 100,000 keys")?);
+    rows.push(bench.memory("resident memory with 100,000 keys")?);
     let sessions = sessions(bench).await?;
     let renew = move |client: usize, n: usize| {
         let id = &sessions[(client * (SESSIONS / CLIENTS) + n) % SESSIONS];
         ("PUT", format!("/v1/session/renew/{id}"), String::new())
     };
-    rows.push(bench.rate("renewals among 10,000 sessions", renew).await?);
+    rows.push(bench.rate("session renewals, 10,000 sessions", renew).await?);
     Ok(rows)
 }
 

@@ -104,14 +104,16 @@ fn measure_idle(members: &[Process]) -> Result<()> {
     let (after, cpu_after) = (Traffic::read()?, cpu_ms()?);
     let member_seconds = start.elapsed().as_secs_f64() * members.len() as f64;
     for (label, total) in [
-        ("idle member: UDP and TCP bytes/s", after.bytes - before.bytes),
-        ("idle member: UDP datagrams/s", after.udp_datagrams - before.udp_datagrams),
-        ("idle member: TCP segments/s", after.tcp_segments - before.tcp_segments),
-        ("idle member: CPU ms/s", cpu_after - cpu_before),
+        ("idle member: bytes sent per second", after.bytes - before.bytes),
+        ("idle member: UDP datagrams per second", after.udp_datagrams - before.udp_datagrams),
+        ("idle member: TCP segments per second", after.tcp_segments - before.tcp_segments),
+        ("idle member: CPU time per second, ms", cpu_after - cpu_before),
     ] {
         report(label, vec![total / member_seconds]);
     }
-    for (label, field) in [("resident memory, MiB", "VmRSS:"), ("peak resident memory, MiB", "VmHWM:")] {
+    for (label, field) in
+        [("idle member: resident memory, MiB", "VmRSS:"), ("peak resident memory, MiB", "VmHWM:")]
+    {
         report(label, members.iter().map(|member| member.memory_mib(field)).collect::<Result<_>>()?);
     }
     Ok(())
@@ -129,7 +131,7 @@ fn measure_changes(members: &mut [Process]) -> Result<()> {
         let start = members[owner].reply()?;
         times.push(latest_reply(members.iter_mut().filter(|member| member.index != owner))? - start);
     }
-    report("one change is everywhere, ms", times);
+    report("time until every member has a change, ms", times);
     Ok(())
 }
 
@@ -148,7 +150,7 @@ fn measure_joins(system: &str, members: &mut Vec<Process>) -> Result<()> {
         memory.push(member.memory_mib("VmRSS:")?);
         members.push(member);
     }
-    report("a new member has everything, ms", times);
+    report("time until a new member has everything, ms", times);
     report("cluster traffic during a join, MB", megabytes);
     report("datagrams dropped during a join", drops);
     report("new member: resident memory, MiB", memory);
@@ -170,7 +172,7 @@ fn report(label: &str, mut samples: Vec<f64>) {
     let median = samples[(count - 1) / 2].midpoint(samples[count / 2]);
     let (measurement, unit) = label.rsplit_once(", ").unwrap_or((label, ""));
     record("", measurement, median, unit);
-    print!("  {label:36}{median:10.1}");
+    print!("  {label:44}{median:10.1}");
     if let [min, .., max] = samples[..] {
         print!("  (median of {count}, {min:.1} to {max:.1})");
     }
