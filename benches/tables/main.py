@@ -32,6 +32,12 @@ def setup() -> str:
     )
 
 
+def cpu_ticks() -> tuple[int, int]:
+    """The time that the hypervisor has withheld from this machine, and all the time in which a core had work to do."""
+    user, nice, system, _idle, _iowait, irq, softirq, steal = map(int, Path("/proc/stat").read_text().split()[1:9])
+    return steal, user + nice + system + irq + softirq + steal
+
+
 def write(page: str, name: str, text: str) -> None:
     start, end = f"<!-- results: {name} -->\n", "<!-- end -->"
     before, found, rest = Path(page).read_text().partition(start)
@@ -54,6 +60,9 @@ def main() -> None:
         print("Tables:", *names, file=sys.stderr)
         return
 
+    # A launcher such as pyenv's puts Python's own directory first, which also has a program named `idle`.
+    builds = [os.path.abspath(path) for path in ("target/release", "target/peers/release")]
+    os.environ["PATH"] = os.pathsep.join([*builds, os.environ["PATH"]])
     run("ip link set lo up")
     versions, failed = setup(), []
     if arguments.write and arguments.tables and versions not in Path(SETUP_PAGE).read_text():
@@ -65,7 +74,7 @@ def main() -> None:
         for name in names:
             write(TABLES[name].page, name, "Not measured.")
     for name in names:
-        table = TABLES[name]
+        table, before = TABLES[name], cpu_ticks()
         try:
             cells = [cell for cell in table.measure() if not re.search(table.omitted, cell.row)]
             if not cells:
@@ -75,7 +84,8 @@ def main() -> None:
             failed.append(name)
             continue
         text = render.table(cells, table.corner)
-        print(f"\n### {name}\n\n{text}", flush=True)
+        stolen, busy = (now - then for now, then in zip(cpu_ticks(), before))
+        print(f"\n### {name}\n\n{text}\n\nSteal time: {stolen / max(busy, 1):.0%}", flush=True)
         if arguments.write:
             write(table.page, name, text)
     if failed:
