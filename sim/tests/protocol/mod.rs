@@ -19,6 +19,7 @@ mod first_join;
 mod former_members;
 mod full_catalog;
 mod gossip;
+mod hidden;
 mod hostile;
 mod intents;
 mod join;

@@ -254,6 +254,7 @@ impl Node {
                     (peer, id.is_accepted()),
                     &state,
                 );
+                self.serf.notify_hidden_members(&mut self.cx, &mut self.cluster, nodes(), &state);
                 PeerDigests { present: state.registry, absent }
             }
             Err(refusal) => {
