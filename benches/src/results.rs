@@ -21,3 +21,11 @@ pub fn record(system: &str, measurement: &str, value: f64, unit: &str) {
 pub fn record_time(system: &str, measurement: &str, time: Duration) {
     record(system, measurement, time.as_secs_f64(), "s");
 }
+
+/// Records what an idle agent uses in a cluster of `members`. Memory is in KiB.
+pub fn record_idle(members: usize, cpu_per_minute: Duration, resident: u64, private: u64) {
+    let what = format!("Idle agent among {members}");
+    record_time("", &format!("{what}: CPU time per minute"), cpu_per_minute);
+    record("", &format!("{what}: resident memory"), resident as f64, "KiB");
+    record("", &format!("{what}: private memory"), private as f64, "KiB");
+}

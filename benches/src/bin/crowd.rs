@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use tidings_benches::crowd;
 use tidings_benches::fleet::{self, Agent, Failure, Options};
-use tidings_benches::results::{record, record_time};
+use tidings_benches::results::record_idle;
 use tidings_benches::usage::Usage;
 
 /// Between two looks at how many members the agent knows.
@@ -50,11 +50,8 @@ async fn run(options: Options) -> Result<(), Failure> {
     println!("resident:      {:.1} MiB", mib(after.0.resident));
     println!("private:       {:.1} MiB", mib(after.0.anonymous));
     println!("other members: {:.1} % of a core in total", share(before.1, after.1));
-    let what = format!("Idle agent among {members}");
     let per_minute = (after.0.cpu - before.0.cpu).mul_f64(60.0 / seconds as f64);
-    record_time("", &format!("{what}: CPU time per minute"), per_minute);
-    record("", &format!("{what}: resident memory"), mib(after.0.resident), "MiB");
-    record("", &format!("{what}: private memory"), mib(after.0.anonymous), "MiB");
+    record_idle(members, per_minute, after.0.resident >> 10, after.0.anonymous >> 10);
     Ok(())
 }
 

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use tidings_benches::fleet::{self, Agent, Failure, Options, Spread};
-use tidings_benches::results::{record, record_time};
+use tidings_benches::results::record_idle;
 
 /// After the agents agree, until joining has left no trace.
 const SETTLE: Duration = Duration::from_secs(15);
@@ -31,12 +31,10 @@ async fn run(options: Options) -> Result<(), Failure> {
     let kib = |bytes: fn(&tidings_benches::usage::Usage) -> u64| {
         Spread::of(after.iter().map(|usage| bytes(usage) >> 10).collect())
     };
-    println!("resident, KiB:           {}", kib(|usage| usage.resident));
-    println!("private, KiB:            {}", kib(|usage| usage.anonymous));
-    let what = format!("Idle agent among {count}");
-    record_time("", &format!("{what}: CPU time per minute"), mean);
-    record("", &format!("{what}: resident memory"), kib(|usage| usage.resident).median as f64, "KiB");
-    record("", &format!("{what}: private memory"), kib(|usage| usage.anonymous).median as f64, "KiB");
+    let (resident, private) = (kib(|usage| usage.resident), kib(|usage| usage.anonymous));
+    println!("resident, KiB:           {resident}");
+    println!("private, KiB:            {private}");
+    record_idle(count, mean, resident.median, private.median);
     let proportional = agents.iter().map(Agent::proportional).collect::<Result<Vec<_>, _>>()?;
     let proportional = proportional.into_iter().map(|bytes| bytes >> 10).collect();
     println!("proportional (PSS), KiB: {}", Spread::of(proportional));
