@@ -11,8 +11,16 @@ use tidings_sim::{Cluster, HostId, address};
 
 use crate::protocol::secs;
 
-/// This host has no registry, and stands in for the Serf agent.
+/// This host has no features, and stands in for the Serf agent.
 const SERF: HostId = 3;
+
+/// What distinguishes the other hosts from a Serf agent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Feature {
+    Nothing,
+    Rings,
+    Registry,
+}
 
 /// The push/pull of a Serf agent that has n0 in this state, with or without a status time.
 fn serf_state(node: &Node, state: State, is_listed: bool) -> BytesMut {
@@ -44,9 +52,12 @@ fn serf_state(node: &Node, state: State, is_listed: bool) -> BytesMut {
 }
 
 /// Gives `receiver` such a push/pull. Returns whether n0 then asks the members whether they list it.
-fn checks_its_membership(has_registry: bool, receiver: HostId, state: State, is_listed: bool) -> bool {
-    let plan = if has_registry { Cluster::lan(4).registry() } else { Cluster::lan(4) };
-    let mut cluster = plan.configure(|host, config| config.registry.enabled &= host != SERF).start();
+fn checks_its_membership(feature: Feature, receiver: HostId, state: State, is_listed: bool) -> bool {
+    let plan = Cluster::lan(4).configure(|host, config| {
+        config.gossip.rings = feature == Feature::Rings && host != SERF;
+        config.registry.enabled = feature == Feature::Registry && host != SERF;
+    });
+    let mut cluster = plan.start();
     cluster.run(secs(5));
     let mut now = cluster.now();
     let mut nodes = [0, 1].map(|host| cluster.host(host).node().unwrap().clone());
@@ -74,23 +85,22 @@ fn checks_its_membership(has_registry: bool, receiver: HostId, state: State, is_
 
 #[test]
 fn a_push_pull_reveals_that_serf_hides_a_live_member() {
-    for (has_registry, receiver, state, is_listed, expected) in [
-        (false, 0, State::Alive, false, true),
-        (true, 0, State::Alive, false, true),
-        (true, 1, State::Alive, false, true),
-        // Without a registry, n0 may be a Serf agent, which cannot reintroduce itself.
-        (false, 1, State::Alive, false, false),
-        (false, 0, State::Alive, true, false),
-        (true, 0, State::Alive, true, false),
-        (true, 1, State::Alive, true, false),
-        // Serf lists a failed member again once it is alive.
-        (true, 0, State::Dead, false, false),
-        (true, 1, State::Dead, false, false),
-    ] {
-        assert_eq!(
-            checks_its_membership(has_registry, receiver, state, is_listed),
-            expected,
-            "registry: {has_registry}, n{receiver} receives n0 as {state:?}, listed: {is_listed}"
-        );
+    for feature in [Feature::Nothing, Feature::Rings, Feature::Registry] {
+        for (receiver, state, is_listed, expected) in [
+            (0, State::Alive, false, true),
+            // Without a feature, n0 may be a Serf agent, which cannot reintroduce itself.
+            (1, State::Alive, false, feature != Feature::Nothing),
+            (0, State::Alive, true, false),
+            (1, State::Alive, true, false),
+            // Serf lists a failed member again once it is alive.
+            (0, State::Dead, false, false),
+            (1, State::Dead, false, false),
+        ] {
+            assert_eq!(
+                checks_its_membership(feature, receiver, state, is_listed),
+                expected,
+                "{feature:?}: n{receiver} receives n0 as {state:?}, listed: {is_listed}"
+            );
+        }
     }
 }

@@ -25,20 +25,23 @@ impl Serf {
         nodes: impl Iterator<Item = PushNode<'a>>,
         state: &PushPull<'_>,
     ) {
-        // A Serf agent has no registry.
-        if !state.registry.is_empty() {
+        let members = &cluster.members;
+        // A Serf agent has neither a registry nor ring gossip.
+        if !state.registry.is_empty() || members.all_on_rings(cx) {
             return;
         }
-        let members = &cluster.members;
         let me = &*members.local.name;
         let names = state.status_ltimes.clone().take(cx.config.members.max).map(|(name, _)| name);
-        // Other Tidings members can be recognized only by their registry.
-        if members.others_with_registry() == 0 && names.clone().any(|name| name == me) {
+        // If no other member is known to run Tidings, only this node's name matters.
+        let knows_others = members.others_with_registry() > 0
+            || members.view().on_rings() > usize::from(cx.config.gossip.rings);
+        if !knows_others && names.clone().any(|name| name == me) {
             return;
         }
         let listed: BTreeSet<&str> = names.collect();
         let can_return = |member: &&Member| {
-            member.status == Status::Alive && (member.name() == me || member.identity.keeps_registry())
+            let is_tidings = member.identity.keeps_registry() || member.identity.on_rings();
+            member.status == Status::Alive && (is_tidings || member.name() == me)
         };
         let hidden = nodes.filter(|node| node.state == State::Alive && !listed.contains(node.name));
         for member in hidden.filter_map(|node| members.get(node.name)).filter(can_return).take(NOTICES_MAX) {
