@@ -11,7 +11,7 @@ use tidings_sim::{Cluster, HostId, address};
 
 use crate::protocol::secs;
 
-/// This host has no features, and stands in for the Serf agent.
+/// This host has neither ring gossip nor a registry, like a Serf agent.
 const SERF: HostId = 3;
 
 /// What distinguishes the other hosts from a Serf agent.
