@@ -720,7 +720,7 @@ complete -c tidings -n '__tidings_is agent' -o rpc-addr -x -d 'Address to listen
 complete -c tidings -n '__tidings_is agent' -o serve-before-join -d 'Serve lookups from this agent\'s own services while it cannot join its cluster, instead of failing them'
 complete -c tidings -n '__tidings_is agent' -o service-ttl -x -d 'Remove an app that was registered through the Blued REST API if it sends no heartbeat for this many seconds [default: 60]'
 complete -c tidings -n '__tidings_is agent' -o snapshot -r -F -d 'File that records known members, so the agent can rejoin after a restart'
-complete -c tidings -n '__tidings_is agent' -o store -d 'Host the store for keys, sessions and locks on this agent, in -data-dir. To replicate it (preview), pass -store=3 to three or more agents, or -store=5 to five or more. To use etcd instead, pass -store=etcd://HOST:2379'
+complete -c tidings -n '__tidings_is agent' -o store -d 'Host the store for keys, sessions and locks on this agent, in -data-dir. To replicate it, pass -store=3 to three or more agents, or -store=5 to five or more. To use etcd instead, pass -store=etcd://HOST:2379'
 complete -c tidings -n '__tidings_is agent' -o store-renamed-from -x -d 'Assert that this is the latest copy of the replica that ran under this node name, and that no other copy will run. A majority can then accept its new name. A false assertion can lose writes'
 complete -c tidings -n '__tidings_is agent' -o syslog -d 'Also log to syslog'
 complete -c tidings -n '__tidings_is agent' -o tag -x -d 'Tags to set on this node; repeatable'

@@ -335,7 +335,7 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
     }
     "Key-value store" {
         "store" => Choice(store),
-            "Host the store for keys, sessions and locks on this agent, in -data-dir. To replicate it (preview), pass \
+            "Host the store for keys, sessions and locks on this agent, in -data-dir. To replicate it, pass \
              -store=3 to three or more agents, or -store=5 to five or more. To use etcd instead, pass \
              -store=etcd://HOST:2379",
             flag("store", "");
