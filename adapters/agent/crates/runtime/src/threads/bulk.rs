@@ -7,9 +7,10 @@ use std::cell::Cell;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::LazyLock;
-use std::sync::mpsc::{SyncSender, sync_channel};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender, TryRecvError, sync_channel};
 use std::task::{Context, Poll};
 use std::thread;
+use std::time::Duration;
 
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::Semaphore;
@@ -25,6 +26,8 @@ pub const ITEMS: usize = 512;
 pub const BYTES: usize = 256 << 10;
 /// Maximum number of discarded values that wait to be freed.
 const GARBAGE_MAX: usize = 1024;
+/// How long finished work waits for the spare threads to catch up. They may all be stuck, for example on a hung disk.
+const POOL_WAIT_MAX: Duration = Duration::from_millis(250);
 
 /// Work waits only for other work in the same queue.
 #[derive(Clone, Copy, Debug)]
@@ -43,6 +46,8 @@ static QUEUES: [Semaphore; 4] = [const { Semaphore::const_new(THREADS) }; 4];
 
 thread_local! {
     static IS_RUNNING: Cell<bool> = const { Cell::new(false) };
+    /// A marker that no spare thread has reached in time. Until one does, this thread does not wait again.
+    static OVERDUE: Cell<Option<Receiver<()>>> = const { Cell::new(None) };
 }
 
 pub(super) fn has_pool() -> bool {
@@ -74,8 +79,25 @@ fn run_erased(work: &mut dyn FnMut()) {
             IS_RUNNING.set(self.0);
         }
     }
+    let needs_handoff = has_pool() && !is_running();
     let _restore = Restore(IS_RUNNING.replace(true));
-    if has_pool() { tokio::task::block_in_place(work) } else { work() }
+    if needs_handoff { tokio::task::block_in_place(|| run_and_wait_for_pool(work)) } else { work() }
+}
+
+/// `block_in_place` wakes or starts a spare thread, but does not wait for it. On a busy CPU, a series of short jobs would
+/// start hundreds of threads, and each would keep megabytes in the allocator. The pool's queue is first in, first out, so
+/// the handoff has been picked up once a marker that was queued after it has run.
+fn run_and_wait_for_pool(work: &mut dyn FnMut()) {
+    if let Some(marker) = OVERDUE.take().filter(|it| it.try_recv() == Err(TryRecvError::Empty)) {
+        OVERDUE.set(Some(marker));
+        return work();
+    }
+    let (sender, marker) = mpsc::channel();
+    env::spawn_blocking(move || drop(sender));
+    work();
+    if marker.recv_timeout(POOL_WAIT_MAX) == Err(RecvTimeoutError::Timeout) {
+        OVERDUE.set(Some(marker));
+    }
 }
 
 async fn run_in<T>(queue: Queue, work: impl FnOnce() -> T) -> T {
@@ -148,9 +170,9 @@ impl Collector {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::mpsc;
-    use std::time::Duration;
+    use std::sync::atomic::{AtomicUsize, Ordering};
 
+    use tokio::runtime::{Builder, Runtime};
     use tokio::sync::oneshot;
 
     use super::*;
@@ -176,6 +198,44 @@ mod tests {
             finish.send(()).unwrap();
             assert_eq!(job.await.unwrap(), Ok(()));
         }
+    }
+
+    fn run_steps(runtime: &Runtime, count: usize) {
+        let steps = runtime.spawn(async move {
+            for _ in 0..count {
+                step(|| ()).await;
+            }
+        });
+        runtime.block_on(steps).unwrap();
+    }
+
+    #[test]
+    fn threads_do_not_pile_up_while_they_wait_for_the_cpu() {
+        static STARTED: AtomicUsize = AtomicUsize::new(0);
+        let start_slowly = || {
+            STARTED.fetch_add(1, Ordering::Relaxed);
+            thread::park_timeout(Duration::from_millis(20));
+        };
+        let runtime =
+            Builder::new_multi_thread().worker_threads(1).on_thread_start(start_slowly).build().unwrap();
+        run_steps(&runtime, 400);
+        drop(runtime);
+        let started = STARTED.load(Ordering::Relaxed);
+        assert!(started < 100, "{started} threads were started");
+    }
+
+    #[test]
+    fn work_continues_while_all_spare_threads_are_stuck() {
+        let runtime = Builder::new_multi_thread().worker_threads(1).max_blocking_threads(1).build().unwrap();
+        let ((started, has_started), (finish, finished)) = (mpsc::channel(), mpsc::channel());
+        let stuck = runtime.spawn_blocking(move || {
+            started.send(()).unwrap();
+            finished.recv_timeout(POOL_WAIT_MAX * 100)
+        });
+        has_started.recv().unwrap();
+        run_steps(&runtime, 200);
+        _ = finish.send(());
+        assert_eq!(runtime.block_on(stuck).unwrap(), Ok(()));
     }
 
     #[test]
