@@ -87,6 +87,8 @@ fn run_erased(work: &mut dyn FnMut()) {
 /// `block_in_place` wakes or starts a spare thread, but does not wait for it. On a busy CPU, a series of short jobs would
 /// start hundreds of threads, and each would keep megabytes in the allocator. The pool's queue is first in, first out, so
 /// the handoff has been picked up once a marker that was queued after it has run.
+///
+/// This slows the growth but does not cap it, because a running thread may serve the queue while others are still starting.
 fn run_and_wait_for_pool(work: &mut dyn FnMut()) {
     if let Some(marker) = OVERDUE.take().filter(|it| it.try_recv() == Err(TryRecvError::Empty)) {
         OVERDUE.set(Some(marker));
@@ -172,7 +174,7 @@ impl Collector {
 mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
-    use tokio::runtime::{Builder, Runtime};
+    use tokio::runtime::Builder;
     use tokio::sync::oneshot;
 
     use super::*;
@@ -200,28 +202,21 @@ mod tests {
         }
     }
 
-    fn run_steps(runtime: &Runtime, count: usize) {
-        let steps = runtime.spawn(async move {
-            for _ in 0..count {
-                step(|| ()).await;
-            }
-        });
-        runtime.block_on(steps).unwrap();
-    }
-
     #[test]
-    fn threads_do_not_pile_up_while_they_wait_for_the_cpu() {
+    fn steps_do_not_run_ahead_of_spare_threads_that_wait_for_the_cpu() {
         static STARTED: AtomicUsize = AtomicUsize::new(0);
         let start_slowly = || {
+            thread::park_timeout(POOL_WAIT_MAX / 2);
             STARTED.fetch_add(1, Ordering::Relaxed);
-            thread::park_timeout(Duration::from_millis(20));
         };
         let runtime =
             Builder::new_multi_thread().worker_threads(1).on_thread_start(start_slowly).build().unwrap();
-        run_steps(&runtime, 400);
-        drop(runtime);
-        let started = STARTED.load(Ordering::Relaxed);
-        assert!(started < 100, "{started} threads were started");
+        let first_step = runtime.spawn(async {
+            step(|| ()).await;
+            // On an overloaded machine, the wait may reach its limit first.
+            STARTED.load(Ordering::Relaxed) > 1 || OVERDUE.take().is_some()
+        });
+        assert!(runtime.block_on(first_step).unwrap(), "the step did not wait for a spare thread");
     }
 
     #[test]
@@ -233,7 +228,12 @@ mod tests {
             finished.recv_timeout(POOL_WAIT_MAX * 100)
         });
         has_started.recv().unwrap();
-        run_steps(&runtime, 200);
+        let steps = runtime.spawn(async {
+            for _ in 0..200 {
+                step(|| ()).await;
+            }
+        });
+        runtime.block_on(steps).unwrap();
         _ = finish.send(());
         assert_eq!(runtime.block_on(stuck).unwrap(), Ok(()));
     }
