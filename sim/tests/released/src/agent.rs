@@ -1,4 +1,4 @@
-//! Every item, field, variant and method that a release of the `tidings` crate has documented, up to 0.5.0.
+//! Every item, field, variant and method that a release of the `tidings` crate has documented, up to 0.6.0.
 //!
 //! That crate re-exports them from the agent's internal crates, which `cargo semver-checks` cannot follow.
 
@@ -122,6 +122,8 @@ fn config() {
         store etcd control mdns timings unread access wan log_json https_addr store_key store_bootstrap
         cluster_name file_warnings watches serve_before_join http_require_client_cert pid_file store_heartbeat
         store_quota log_file log_rotate_bytes log_rotate_duration log_rotate_max_files dev_share_store
+        store_bootstrap_file backup_dir backup_interval backup_keep store_renamed_from auto_reload_config
+        zone_key
     }
     methods! { Settings: merge }
     fields! { Soa: refresh retry expire min_ttl }

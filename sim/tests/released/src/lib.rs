@@ -17,3 +17,4 @@ mod v1d352a54;
 mod v442c6c57;
 mod v915e74c;
 mod v94df75ba;
+mod ve1c94e04;

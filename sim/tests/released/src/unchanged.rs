@@ -14,6 +14,9 @@ const EXAMPLES: &[(&str, &str, u32)] = &[
     ("442c6c57", "sim/examples/lease.rs", 0xe02c_32a8),
     ("94df75ba", "adapters/tokio/examples/shards.rs", 0x3e08_c444),
     ("1d352a54", "adapters/tokio/examples/tls.rs", 0x16b1_9b5e),
+    ("e1c94e04", "adapters/tokio/examples/remember.rs", 0x226b_be31),
+    ("e1c94e04", "core/examples/minimal.rs", 0xc9ed_07ff),
+    ("e1c94e04", "core/examples/mio.rs", 0x0888_2d53),
 ];
 
 /// CRC-32 of the code, without comment lines and the visibility of `main`.

@@ -2,7 +2,7 @@
 
 mod additions;
 mod docs;
-mod hits;
+pub(crate) mod hits;
 mod minimal;
 #[path = "../../../../../adapters/tokio/examples/shards.rs"]
 mod shards;
