@@ -10,9 +10,11 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use tidings_core::registry::check::{Action, CheckSpec, Health, Probe};
-use tidings_core::registry::record::Kind;
+use tidings_core::registry::record::{Key, Kind};
 use tidings_core::serf::told::DeliveredEvents;
 use tidings_core::{Config, Input, LamportTime, Node, Restored, Time};
+use tidings_test_support::wait::until_async;
+use tidings_tokio::Options;
 
 use crate::support::web::{request, send};
 use crate::support::{start_alpha, start_tidings, until};
@@ -342,13 +344,58 @@ fn a_property_of_0_4_0_keeps_its_remaining_ttl() {
 }
 
 #[test]
-fn logs_of_0_5_0_keep_docker_checks_and_the_properties_of_a_server() {
-    let node = restore_at("other", "0.5.0/other/registrations.log", 0);
-    let Probe::Run { action, .. } = &node.check("docker").unwrap().spec.probe else { panic!("no probe") };
-    let args = ["test", "-e", "/ready"].map(str::to_owned).into();
-    assert_eq!(**action, Action::Docker { container: "web-1".into(), args });
+fn logs_of_a_release_keep_docker_checks_and_the_properties_of_a_server() {
+    for release in ["0.5.0", "0.6.0"] {
+        let node = restore_at("other", &format!("{release}/other/registrations.log"), 0);
+        let Probe::Run { action, .. } = &node.check("docker").unwrap().spec.probe else { panic!("no probe") };
+        let args = ["test", "-e", "/ready"].map(str::to_owned).into();
+        assert_eq!(**action, Action::Docker { container: "web-1".into(), args });
 
-    let node = restore_at("translated", "0.5.0/translated/registrations.log", 0);
-    assert_eq!(node.property("translated", "tidings.server_port"), Some("18539"));
-    assert!(node.property("translated", "tidings.reloaded").unwrap().parse::<u64>().is_ok());
+        let node = restore_at("translated", &format!("{release}/translated/registrations.log"), 0);
+        assert_eq!(node.property("translated", "tidings.server_port"), Some("18539"));
+        assert!(node.property("translated", "tidings.reloaded").unwrap().parse::<u64>().is_ok());
+    }
+}
+
+#[test]
+fn logs_of_0_6_0_keep_the_health_of_instances_and_the_default_policy() {
+    let node = restore_at("other", "0.6.0/other/registrations.log", 0);
+    for (id, status) in
+        [("passing", Health::Passing), ("warning", Health::Warning), ("critical", Health::Critical)]
+    {
+        assert_eq!(node.check(&format!("service:{id}")).unwrap().status, status);
+        let key = Key { owner: "other".into(), node: "other".into(), kind: Kind::Service, id: id.into() };
+        assert_eq!(node.registry().get(&key).unwrap().stamp().version & 0b11, status as u64, "{id}");
+    }
+    let node = restore_at("ranged", "0.6.0/default-allow.log", 0);
+    assert_eq!(node.property("ranged", "tidings.default-allow"), Some("true"));
+}
+
+#[tokio::test]
+async fn an_embedded_member_of_0_6_0_keeps_its_gossip_keys_members_and_registrations() {
+    let dir = tempfile::tempdir().unwrap();
+    let stored = |name: &str| fs::read(Path::new(STORED).join("0.6.0/embedded").join(name)).unwrap();
+    let [old, new, spare] = [1, 2, 3].map(|byte| bytes::Bytes::from(vec![byte; 16]));
+    let mut config = Config::local("beta", "127.0.0.1:0".parse().unwrap());
+    config.security.keys = vec![new.clone()];
+    let peer = tidings_tokio::spawn(config, Options::default()).unwrap();
+    // The peer has moved to a free port.
+    let snapshot = String::from_utf8(stored("snapshot")).unwrap();
+    let snapshot = snapshot.replace("127.0.0.1:18501", &peer.local_addr().to_string());
+    fs::write(dir.path().join("snapshot"), snapshot).unwrap();
+    for name in ["keyring.log", "registrations.log"] {
+        fs::write(dir.path().join(name), stored(name)).unwrap();
+    }
+
+    let mut config = Config::local("alpha", "127.0.0.1:0".parse().unwrap());
+    (config.registry.enabled, config.security.keys) = (true, vec![old]);
+    let mut options = Options::default();
+    options.data_dir = Some(dir.path().into());
+    let node = tidings_tokio::spawn(config, options).unwrap();
+    assert_eq!(node.config().security.keys, [new, spare]);
+    assert_eq!(node.property("alpha", "shard").as_deref(), Some("7"));
+    let key =
+        Key { owner: "alpha".into(), node: "alpha".into(), kind: Kind::Service, id: "greeter-1".into() };
+    assert_eq!(node.registry().get(&key).unwrap().service().unwrap().port, 80);
+    until_async("the member rejoins its peer", async || peer.view().len() == 2).await;
 }

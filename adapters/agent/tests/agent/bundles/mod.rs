@@ -77,8 +77,22 @@ impl Desk {
 
 #[test]
 fn files_in_format_1_are_read_and_give_the_same_bundles_and_acls() {
+    ["bundles", "0.6.0/bundles"].into_iter().for_each(check_stored_files);
+}
+
+#[test]
+fn the_checksum_of_0_6_0_tells_whether_the_configuration_was_edited() {
     let Some((desk, _)) = Desk::with_cluster() else { return };
-    desk.0.link("stored", concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored/bundles"));
+    desk.0.link("stored", concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored/0.6.0/bundles"));
+    desk.ok("mkdir -p h/config h/data; cp stored/installed.json h/data");
+    desk.ok("sed s/dc1/dc2/ stored/00-cluster.hcl >h/config/00-cluster.hcl");
+    desk.rejects("setup -dir=h stored/client.bundle", "was edited");
+    desk.ok("cp stored/00-cluster.hcl h/config; tidings setup -dir=h stored/client.bundle");
+}
+
+fn check_stored_files(dir: &str) {
+    let Some((desk, _)) = Desk::with_cluster() else { return };
+    desk.0.link("stored", &format!("{}/tests/stored/{dir}", env!("CARGO_MANIFEST_DIR")));
     desk.ok("mkdir -p old h/data; cp stored/cluster.json old; cp stored/installed.json h/data; tidings init -update -offline old");
     assert_eq!(desk.read("old/client.bundle"), desk.read("stored/client.bundle"));
     desk.rejects("setup -dir=h stored/first.bundle", "already has generation 2");

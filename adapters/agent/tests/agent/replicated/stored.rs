@@ -5,6 +5,8 @@ use std::path::Path;
 
 use serde_json::Value;
 use tempfile::TempDir;
+use tidings_core::log;
+use tidings_core::store::log::{Run, decode_runs};
 use tidings_test_support::wait::until_async;
 
 use crate::support::cluster::agents::Agent;
@@ -44,9 +46,31 @@ async fn replicas_serve_the_store_and_restore_the_backup_of_0_5_0() {
 }
 
 #[tokio::test]
+async fn replicas_serve_the_store_and_restore_the_backup_of_0_6_0() {
+    serve_the_store_and_restore_the_backup("0.6.0").await;
+}
+
+#[tokio::test]
+async fn a_replica_takes_back_a_rename_that_0_6_0_did_not_finish() {
+    // `a` has accepted the name `d`. Without `b`, `c` gets its name back only by withdrawing that claim.
+    let mut cluster = Cluster::new(copy_of("0.6.0/renaming", &["a", "c"]), &[], "");
+    ["a", "c"].iter().for_each(|name| cluster.start(name, &["-store=3"]));
+    cluster.put("app/name", "changed").await;
+}
+
+#[tokio::test]
 async fn replicas_remember_a_rename_and_the_autopilot_setting_of_0_5_0() {
+    remember_a_rename_and_the_autopilot_setting("0.5.0").await;
+}
+
+#[tokio::test]
+async fn replicas_remember_a_rename_and_the_autopilot_setting_of_0_6_0() {
+    remember_a_rename_and_the_autopilot_setting("0.6.0").await;
+}
+
+async fn remember_a_rename_and_the_autopilot_setting(release: &str) {
     // Without `b`, the new name of `c` could not be accepted again.
-    let mut cluster = Cluster::new(copy_of("0.5.0", &["a", "c"]), &[], "");
+    let mut cluster = Cluster::new(copy_of(release, &["a", "c"]), &[], "");
     ["a", "c"].iter().for_each(|name| cluster.start(name, &["-store=3"]));
     cluster.put("app/name", "changed").await;
     let autopilot = cluster.call(&cluster.client, "GET", "/v1/operator/autopilot/configuration", "").await;
@@ -86,6 +110,11 @@ async fn an_agent_remembers_the_store_queries_and_checks_of_0_5_0() {
     remember_the_store_queries_and_checks("0.5.0").await;
 }
 
+#[tokio::test]
+async fn an_agent_remembers_the_store_queries_and_checks_of_0_6_0() {
+    remember_the_store_queries_and_checks("0.6.0").await;
+}
+
 async fn remember_the_store_queries_and_checks(release: &str) {
     let dir = copy_of(release, &["other"]);
     let agent = Agent::start(dir.path(), "other", &[], &[]);
@@ -104,4 +133,22 @@ async fn a_service_that_a_client_registered_with_0_4_0_outlives_an_identical_def
     let agent = Agent::start(dir.path(), "other", &[], &[]);
     let services = get(agent.http, "/v1/agent/services").await.json();
     assert_eq!(Vec::from_iter(services.as_object().unwrap().keys()), ["from-both", "web"]);
+}
+
+#[test]
+fn a_range_delete_of_0_6_0_is_decoded() {
+    let record = fs::read(format!("{STORED}/0.6.0/range-record")).unwrap();
+    let file = [&log::HEADER[..], &record].concat();
+    let Some(log::Entry::Put { value, .. }) = log::replay(&file).entries().next() else {
+        panic!("no record")
+    };
+    // Each item is a kind and an entry that ends with a piece of the commit.
+    let (mut items, mut commit) = (value, log::HEADER.to_vec());
+    while let Ok(item) = rmpv::decode::read_value(&mut items) {
+        commit.extend(item.as_array().and_then(|it| it.last()?.as_slice()).unwrap_or_default());
+    }
+    let commits = decode_runs(&commit.into()).unwrap();
+    let [(_, runs)] = &commits[..] else { panic!("expected one commit") };
+    let [Run::Range(keys)] = &runs[..] else { panic!("expected one range") };
+    assert_eq!(*keys, "t/1000/100".into()..="t/2024/227".into());
 }

@@ -1,18 +1,14 @@
 //! Records that a released agent wrote to etcd are still read.
 
-use std::fs::{self, File};
+use std::fs;
 
-use base64::prelude::{BASE64_STANDARD, Engine as _};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::server::{Etcd, is_installed};
-use crate::support::start_alpha;
 use crate::support::web::request;
+use crate::support::{Process, start_alpha, until};
 
-fn stored(name: &str) -> Value {
-    let path = format!("{}/tests/stored/915e74c/{name}", env!("CARGO_MANIFEST_DIR"));
-    serde_json::from_slice(&fs::read(path).unwrap()).unwrap()
-}
+const STORED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored");
 
 /// Indexes are etcd's revisions, which differ in a new etcd.
 fn without_indexes(mut list: Value) -> Value {
@@ -25,27 +21,46 @@ fn without_indexes(mut list: Value) -> Value {
 
 #[test]
 fn an_agent_serves_the_keys_and_sessions_of_915e74c() {
+    if is_installed() {
+        serve_the_keys_and_sessions("915e74c", &Etcd::alone(&[]), &[]);
+    }
+}
+
+#[test]
+fn an_agent_serves_the_keys_and_sessions_of_0_6_0_and_keeps_the_id_of_the_store() {
     if !is_installed() {
         return;
     }
     let etcd = Etcd::alone(&[]);
-    let file = etcd.dir().join("value");
+    fs::write(etcd.dir().join("backups.hcl"), r#"backup_dir = "backups" backup_interval = "1s""#).unwrap();
+    let _agent = serve_the_keys_and_sessions("0.6.0", &etcd, &["-config-file=backups.hcl"]);
+    let name = fs::read_to_string(format!("{STORED}/0.6.0/answers/etcd-backups.txt")).unwrap();
+    let (_, id) = name.trim().rsplit_once('-').unwrap();
+    until("a backup has the same ID in its name", || {
+        let mut files = fs::read_dir(etcd.dir().join("backups")).into_iter().flatten().flatten();
+        files.any(|it| it.file_name().to_string_lossy().ends_with(id))
+    });
+}
+
+fn serve_the_keys_and_sessions(release: &str, etcd: &Etcd, flags: &[&str]) -> Process {
+    let stored = |name: &str| -> Value {
+        serde_json::from_slice(&fs::read(format!("{STORED}/{release}/{name}")).unwrap()).unwrap()
+    };
     // In the original order: the session refers to the revision of the first record, that of its node.
     let mut records = stored("etcd.json")["kvs"].as_array().unwrap().clone();
     records.sort_by_key(|record| record["create_revision"].as_u64());
     for record in records {
-        let [key, value] =
-            ["key", "value"].map(|field| BASE64_STANDARD.decode(record[field].as_str().unwrap()).unwrap());
-        fs::write(&file, value).unwrap();
-        let mut put = etcd.command(&["put", &String::from_utf8(key).unwrap()]);
-        assert!(put.stdin(File::open(&file).unwrap()).output().unwrap().status.success());
+        // A reserved key has a zero byte, which a command line cannot carry.
+        let body = json!({"key": record["key"], "value": record["value"]}).to_string();
+        assert_eq!(request(etcd.client.parse().unwrap(), "POST", "/v3/kv/put", &body).status, 200);
     }
-    let agent =
-        start_alpha(etcd.dir(), &["-http-addr=127.0.0.1:0", &format!("-store=etcd://{}", etcd.client)]);
+    let store = format!("-store=etcd://{}", etcd.client);
+    let agent = start_alpha(etcd.dir(), &[&["-http-addr=127.0.0.1:0", &store], flags].concat());
     for (path, answer) in
         [("/v1/kv/?recurse", "answers/etcd-keys.json"), ("/v1/session/list", "answers/etcd-sessions.json")]
     {
         let served = request(agent.shown("HTTP addr"), "GET", path, "").json();
         assert_eq!(without_indexes(served), without_indexes(stored(answer)));
     }
+    agent
 }

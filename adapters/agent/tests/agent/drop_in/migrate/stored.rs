@@ -13,7 +13,7 @@ fn start(release: &str) -> Pair {
 
 #[test]
 fn an_import_record_of_a_release_tells_which_system_changed_a_key() {
-    for release in ["0.4.0", "0.5.0"] {
+    for release in ["0.4.0", "0.5.0", "0.6.0"] {
         let pair = start(release);
         assert_eq!(pair.tidings.get("kv/?recurse"), stored_answer(release, "migrated-keys"));
         let mut keys = stored_answer(release, "consul-keys");
@@ -33,7 +33,7 @@ fn an_import_record_of_a_release_tells_which_system_changed_a_key() {
 
 #[test]
 fn the_mirror_recognizes_the_marks_of_a_release_at_both_agents() {
-    for release in ["0.4.0", "0.5.0"] {
+    for release in ["0.4.0", "0.5.0", "0.6.0"] {
         let pair = start(release);
         let (mut services, mut checks) =
             (stored_answer(release, "consul-services"), stored_answer(release, "consul-checks"));
@@ -59,26 +59,32 @@ fn the_mirror_recognizes_the_marks_of_a_release_at_both_agents() {
 }
 
 #[test]
-fn the_import_of_the_remaining_keys_by_0_5_0_is_remembered() {
-    let pair = start("0.5.0");
-    pair.respond("kv/", [stored_answer("0.5.0", "all-consul-keys")]);
-    pair.tidings.send("DELETE", "kv/rest", "");
-    pair.expect("keys -remaining / -dry-run", 1, &["have changed in Tidings", "rest"]);
+fn the_import_of_the_remaining_keys_by_a_release_is_remembered() {
+    for release in ["0.5.0", "0.6.0"] {
+        let pair = start(release);
+        pair.respond("kv/", [stored_answer(release, "all-consul-keys")]);
+        pair.tidings.send("DELETE", "kv/rest", "");
+        pair.expect("keys -remaining / -dry-run", 1, &["have changed in Tidings", "rest"]);
+    }
 }
 
 #[test]
-fn a_result_of_verify_from_0_5_0_is_read() {
-    let pair = start("0.5.0");
-    // On the same host, this run would replace the result.
-    pair.respond("agent/self", [super::identity("dc1", "beta")]);
-    pair.expect("verify", 2, &["alpha: the Consul agent has restarted or reloaded since the last run"]);
+fn a_result_of_verify_from_a_release_is_read() {
+    for release in ["0.5.0", "0.6.0"] {
+        let pair = start(release);
+        // On the same host, this run would replace the result.
+        pair.respond("agent/self", [super::identity("dc1", "beta")]);
+        pair.expect("verify", 2, &["alpha: the Consul agent has restarted or reloaded since the last run"]);
+    }
 }
 
 #[test]
-fn a_copy_of_0_5_0_passes_its_status_to_the_checks_that_it_lists() {
-    let pair = start("0.5.0");
-    pair.tidings.put("agent/check/warn/tidings-mirror:db", "");
-    pair.tidings
-        .put("agent/service/register", json!({"Name": "db", "Check": {"CheckID": "alive", "TTL": "1h"}}));
-    assert_eq!(pair.tidings.get("agent/checks")["alive"]["Status"], "warning");
+fn a_copy_of_a_release_passes_its_status_to_the_checks_that_it_lists() {
+    for release in ["0.5.0", "0.6.0"] {
+        let pair = start(release);
+        pair.tidings.put("agent/check/warn/tidings-mirror:db", "");
+        pair.tidings
+            .put("agent/service/register", json!({"Name": "db", "Check": {"CheckID": "alive", "TTL": "1h"}}));
+        assert_eq!(pair.tidings.get("agent/checks")["alive"]["Status"], "warning");
+    }
 }
