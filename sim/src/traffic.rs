@@ -97,7 +97,7 @@ impl<R> Carrier<'_, R> {
         let net = &mut self.traffic.net;
         net.datagrams += 1;
         net.datagram_bytes += payload.len() as u64;
-        let Some(&to) = net.addresses.get(&to) else {
+        let Some(to) = net.route(from, to) else {
             return Some(Loss { from, to: None, payload, why: LostTo::NoAddress });
         };
         if net.is_calm() {
@@ -191,7 +191,7 @@ impl<R> Carrier<'_, R> {
         let machine = &self.hosts[host];
         assert!(!machine.streams.contains_key(&name), "{} opened stream {name:?} twice", machine.name());
         let life = machine.life;
-        let Some(&target) = self.traffic.net.addresses.get(&to) else {
+        let Some(target) = self.traffic.net.route(host, to) else {
             // No host has this address: there is no reply, and the node times out.
             return;
         };
@@ -239,7 +239,12 @@ impl<R> Carrier<'_, R> {
         let is_open = net.passes(from, to, Transport::Stream) && !(is_dialing && net.drops_dials(from, to));
         let is_refused = if is_open { net.is_firewalled(from, to) } else { net.rejects };
         let rejects = is_refused && self.hosts[from].blocked == 0;
-        let passes = is_open && net.held_by(from, to).is_none() && self.hosts[from].blocked == 0;
+        let unsent = &found.ends[side].unsent;
+        let too_large = unsent.iter().position(|part| net.drops_write(from, to, part.bytes().len()));
+        let passes = is_open
+            && too_large != Some(0)
+            && net.held_by(from, to).is_none()
+            && self.hosts[from].blocked == 0;
         if rejects || !passes {
             self.traffic.net.note_stopped(from, to, Transport::Stream, is_dialing);
         }
@@ -266,11 +271,15 @@ impl<R> Carrier<'_, R> {
         }
         end.retry = RETRY_FIRST;
         let mut not_before = end.not_before;
-        for part in std::mem::take(&mut end.unsent) {
+        let stuck = too_large.map(|index| end.unsent.split_off(index)).unwrap_or_default();
+        for part in std::mem::replace(&mut end.unsent, stuck) {
             not_before = self.carry_part(connection, (side, from, to), part, not_before);
         }
         if let Some(found) = self.traffic.connections.get_mut(connection) {
             found.ends[side].not_before = not_before;
+        }
+        if too_large.is_some() {
+            self.pump(connection, side);
         }
     }
 
@@ -351,7 +360,8 @@ impl<R> Carrier<'_, R> {
             return None;
         }
         let found = self.traffic.connections.get_mut(connection)?;
-        let dialler = self.hosts[found.ends[0].host].config.advertise;
+        let dialler = found.ends[0].host;
+        let dialler = self.traffic.net.source(dialler, self.hosts[dialler].config.advertise);
         let machine = &mut self.hosts[host];
         let accepted = if is_application(connection) {
             &mut machine.application.accepted

@@ -6,7 +6,7 @@
 //! The M (membership), S (Serf features, such as user events and queries) and R (registry) invariants are checked at
 //! every event on a host. The L (liveness) invariants apply only while no fault is active and latency is low. L2, L5,
 //! L6, L8, L13 and R11 are checked after the last fault, once the cluster has converged. M17 is checked by `tidings-sim
-//! run --twice`. L15 to L20 are the exception: they apply only in runs with [lasting faults](crate::LastingFault).
+//! run --twice`. L15 to L24 are the exception: they apply only in runs with [lasting faults](crate::LastingFault).
 //!
 //! In the table, a *view* is a node's member list. The *spread bound* is the time allowed for an update to reach every
 //! member, by gossip plus one push/pull (a full state exchange between two nodes). `check/bounds.rs` computes this and
@@ -61,9 +61,13 @@
 //! | L15 failure arrives | While faults last, members with a path stop offering an instance within 3 s of a failed check. |
 //! | L16 change arrives | While faults last, registrations, recoveries and deregistrations arrive within 10 s where a path can carry them. |
 //! | L17 hung probe fails | An instance whose probes hang stops being offered, even if a client keeps registering it. |
-//! | L18 crash is noticed | While faults last, members with a path stop offering a crashed member's instances within 30 s. |
+//! | L18 crash is noticed | While faults last, members with a path stop offering a crashed, suspended or cut-off member's instances within 30 s. |
 //! | L19 bounded dials | While faults last, a member opens at most 150 TCP connections in 10 s. |
 //! | L20 something checked | In a run with lasting faults, a failure and a registration or recovery had to reach another member. |
+//! | L21 unreachable is withdrawn | Within 20 s, no member offers the instances of a host that can call out but that no peer can reach. |
+//! | L22 no false failure | While faults last, a running member with a path is not declared failed. An unreachable one is a member again after 20 s, and stays one. |
+//! | L23 no revival | No member reports that a host has joined while that host is down or suspended, unless it has yet to hear of the failure. |
+//! | L24 resumed host agrees | Within 3 s of resuming, a host stops offering the instances of the members that its peers know to be gone. |
 //! | R1 owner writes | A record is stored only as its owner wrote it, and dropped only if the owner deleted it or was forgotten. Another member may also delete a departed owner's claim to an external node, a property whose TTL is over, or an instance that has a newer, unhealthy version. A member that has reached `records_bytes_max` may drop the output of checks, and the instances and checks of the largest owners. |
 //! | R2 version order | A record's stored version never decreases, and no record is stored from a generation that its owner has declared void. The exception is a full member's copy of a check without output, which has the version just before the original. |
 //! | R3 TTL not early | A TTL check does not expire until the TTL has passed since the last refresh, by the owner's clock. |

@@ -30,6 +30,7 @@ fn parse_kind(name: &str) -> Result<LastingFault, Error> {
         LastingFault::Random => {
             Err(Error::custom("only scripts draw random faults; omit --kind to measure each fault"))
         }
+        kind if kind.needs_bystanders() => Err(Error::custom("only scripts can inject this fault")),
         kind => Ok(kind),
     }
 }

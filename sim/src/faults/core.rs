@@ -1,10 +1,7 @@
 //! Faults that never heal.
 //!
 //! A fault that always heals hides the livelock that a permanent one would cause. So the last phase of a run
-//! can heal only a [`Core`] of hosts, while the others stay dead or cut off. A [`LastingFault`] also stays in effect
-//! on the hosts that the run checks.
-
-use std::time::Duration;
+//! can heal only a [`Core`] of hosts, while the others stay dead or cut off.
 
 use serde::{Deserialize, Serialize};
 
@@ -89,101 +86,5 @@ impl Core {
         };
         fault_kinds.push(FaultKind::Block { datagrams: true, streams: true, links });
         fault_kinds
-    }
-}
-
-/// A fault that never heals, for [`FaultKind::Lasting`]. Network faults affect all links of the selected hosts.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
-pub enum LastingFault {
-    /// [`Script::expand`](crate::Script::expand) draws up to three faults and their hosts, and decides whether the
-    /// cluster uses batches and encryption.
-    #[default]
-    Random,
-    /// No fault. The run has the same workload and deadlines.
-    None,
-    /// UDP is blocked in both directions.
-    NoUdp,
-    /// The hosts receive no datagrams.
-    NoUdpIn,
-    /// The hosts' datagrams are dropped.
-    NoUdpOut,
-    /// TCP is blocked in both directions.
-    NoTcp,
-    /// Attempts to connect to the hosts time out.
-    NoTcpIn,
-    /// The hosts' attempts to connect time out.
-    NoTcpOut,
-    /// Attempts to connect to the hosts are rejected.
-    RejectedTcp,
-    /// Datagrams above 1,280 bytes are dropped in both directions.
-    SmallMtu,
-    /// The hosts receive no datagrams above 1,280 bytes.
-    SmallMtuIn,
-    /// 10% of all packets are lost.
-    Loss,
-    /// The processes are paused for 1.3 s of every 1.6 s.
-    Pauses,
-    /// The processes run once a second.
-    SlowLoop,
-    /// Health probes hang, while a client registers their instance again every second.
-    HungProbes,
-    /// A client keeps registering large instances, and all members have a small `records_bytes_max`.
-    Leak,
-    /// Like `Leak`, but the leaking hosts have a higher limit than their peers, so they accept every registration.
-    UnlimitedLeak,
-    /// A check changes its status three times a second.
-    Flapping,
-    /// The hosts do not support batches, which turns batches off in the whole cluster.
-    NoBatches,
-}
-
-impl LastingFault {
-    /// The faults that can affect any number of hosts.
-    pub(crate) const OF_HOSTS: [Self; 12] = [
-        Self::NoUdp,
-        Self::NoUdpIn,
-        Self::NoUdpOut,
-        Self::NoTcp,
-        Self::NoTcpIn,
-        Self::NoTcpOut,
-        Self::RejectedTcp,
-        Self::SmallMtu,
-        Self::SmallMtuIn,
-        Self::Loss,
-        Self::Pauses,
-        Self::SlowLoop,
-    ];
-    /// The faults of a single application.
-    pub(crate) const OF_APPLICATIONS: [Self; 4] =
-        [Self::HungProbes, Self::Leak, Self::UnlimitedLeak, Self::Flapping];
-
-    /// The links that a network fault of these hosts affects.
-    pub(super) fn links(self, members: Pick) -> LinkPick {
-        match self {
-            Self::NoUdpIn | Self::NoTcpIn | Self::RejectedTcp | Self::SmallMtuIn => {
-                LinkPick { from: Pick::All, to: members, both: false }
-            }
-            Self::NoUdpOut | Self::NoTcpOut => LinkPick { from: members, to: Pick::All, both: false },
-            _ => LinkPick { from: members, to: Pick::All, both: true },
-        }
-    }
-
-    /// The ordinary fault with the same effect, if there is one.
-    pub(super) fn ordinary(self, members: Pick) -> Option<FaultKind> {
-        let (links, ms) = (self.links(members.clone()), Duration::from_millis);
-        Some(match self {
-            Self::NoUdp | Self::NoUdpIn | Self::NoUdpOut => {
-                FaultKind::Block { datagrams: true, streams: false, links }
-            }
-            Self::NoTcp => FaultKind::Block { datagrams: false, streams: true, links },
-            Self::RejectedTcp => FaultKind::Reject { links },
-            Self::SmallMtu | Self::SmallMtuIn => FaultKind::Mtu { bytes: 1280, links },
-            Self::Loss => FaultKind::Loss { rate: 0.1, links },
-            Self::Pauses => FaultKind::Pauses { members, on: ms(1300), off: ms(300) },
-            Self::SlowLoop => FaultKind::Pauses { members, on: ms(999), off: ms(1) },
-            _ => return None,
-        })
     }
 }

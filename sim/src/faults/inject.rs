@@ -12,7 +12,7 @@ use tidings_core::{Command, StreamId, Time};
 
 use super::plan::{Faults, Planned, Undo};
 use super::sort::sort;
-use super::{FaultKind, LastingFault, LinkPick, Pick, Replacement, Trigger};
+use super::{FaultKind, LinkPick, Pick, Replacement, Trigger};
 use crate::machine::host::{Host, HostInput};
 use crate::net::condition::Change;
 use crate::net::stream::Part;
@@ -111,16 +111,7 @@ impl<R> Injector<'_, R> {
                 let links = links.of(self.hosts.len(), self.net, &mut self.faults.picks(self.number));
                 self.activate(LinkFault::firewall(links, self.draw()));
             }
-            FaultKind::Lasting { kind: kind @ (LastingFault::NoTcpIn | LastingFault::NoTcpOut), members } => {
-                let links = kind.links(members.clone());
-                let links = links.of(self.hosts.len(), self.net, &mut self.faults.picks(self.number));
-                self.activate(LinkFault::silent_firewall(links, self.draw()));
-            }
-            FaultKind::Lasting { kind: LastingFault::HungProbes, members } => {
-                for host in self.pick(members) {
-                    self.hosts[host].probes_hang = true;
-                }
-            }
+            FaultKind::Lasting { kind, members } => self.start_lasting(*kind, members),
             FaultKind::RestartAlone { members, retry } => self.start_restart_alone(members, *retry),
             FaultKind::ReuseAddress { members, after } => self.start_address_reuse(members, *after),
             FaultKind::Replace { members, crash } => self.retire(members, *crash),
@@ -146,7 +137,7 @@ impl<R> Injector<'_, R> {
     }
 
     /// Applies faults that degrade machines without ending their processes.
-    fn hamper(&mut self, fault_kind: &FaultKind) {
+    pub(super) fn hamper(&mut self, fault_kind: &FaultKind) {
         let now = self.now;
         let (FaultKind::Freeze { members }
         | FaultKind::BlockIo { members }
@@ -269,7 +260,7 @@ impl<R> Injector<'_, R> {
         self.activate(LinkFault::new(links, change, draw));
     }
 
-    fn activate(&mut self, mut fault: LinkFault) {
+    pub(super) fn activate(&mut self, mut fault: LinkFault) {
         fault.unfired = Some(self.number);
         let condition = self.net.impose(fault);
         self.planned().undo.push(Undo::Lift(condition));
@@ -371,6 +362,7 @@ impl<R> Injector<'_, R> {
                 }
                 self.undo(Undo::Thaw(host));
             }
+            Undo::Address(host) => self.net.restore_address(host),
             Undo::DiskSpeed(host, write) => self.hosts[host].disk.delay -= write,
             Undo::DiskSpace(host) => {
                 let full = self.faults.still_does(&Undo::DiskSpace(host));

@@ -11,6 +11,7 @@ mod fired;
 mod forged;
 mod hostile;
 mod inject;
+mod lasting;
 mod operator;
 mod pick;
 mod plan;
@@ -27,7 +28,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::aimed::Trigger;
-pub use self::core::{Core, Fate, LastingFault};
+pub use self::core::{Core, Fate};
 pub use self::crash_point::CrashPoint;
 #[doc(hidden)]
 pub use self::crash_point::Moment;
@@ -37,6 +38,7 @@ pub use self::forged::ForgedMessage;
 #[doc(hidden)]
 pub use self::forged::Lie;
 pub(crate) use self::inject::{Effect, Injector};
+pub use self::lasting::LastingFault;
 pub use self::pick::{LinkPick, Pick};
 pub(crate) use self::plan::Faults;
 pub(crate) use self::replacement::{MISSING_SEED, Replacement, is_stranger, stranger_name};
@@ -400,7 +402,7 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "is_default")]
         crash: bool,
     },
-    /// A fault that never heals. `kind` selects the fault (default: random), and `members` defaults to all. A script with
+    /// A fault that nobody repairs. `kind` selects it (default: random), and `members` defaults to all. A script with
     /// such faults runs a built-in workload of services, and checks that lookups are right in time instead of waiting
     /// for the cluster to recover (`sim/docs/scripts.md#lasting-faults`).
     Lasting {

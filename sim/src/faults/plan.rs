@@ -36,6 +36,7 @@ pub(super) enum Undo {
     ResumeClock(HostId),
     DiskSpace(HostId),
     DiskSpeed(HostId, Duration),
+    Address(HostId),
 }
 
 impl Undo {
@@ -56,6 +57,7 @@ impl Undo {
             | Self::SetBack(host)
             | Self::ResumeClock(host)
             | Self::DiskSpeed(host, _)
+            | Self::Address(host)
             | Self::DiskSpace(host) => Some(*host),
         }
     }

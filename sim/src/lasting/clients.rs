@@ -1,6 +1,7 @@
 //! What applications do during a run with lasting faults.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use tidings_core::registry::check::{Action, CheckSpec, Health, Probe};
@@ -9,8 +10,8 @@ use tidings_core::registry::service::Service;
 use tidings_core::{Node, Time};
 
 use super::setup::{SMALL_CATALOG, Setup};
-use super::{SETTLING, is_due};
-use crate::faults::LastingFault::{Flapping, HungProbes, Leak, UnlimitedLeak};
+use super::{SETTLING, TICK, is_due};
+use crate::faults::LastingFault::{Flapping, HungProbes, Leak, Tunnel, UnlimitedLeak};
 use crate::net::HostId;
 use crate::rider::Rider;
 use crate::rng::{Purpose, SeededRng};
@@ -27,6 +28,11 @@ pub(super) const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 pub(super) const NOISE: &str = "noise";
 const TAG_BYTES: usize = 60;
 const OUTPUT_BYTES: [usize; 5] = [20, 20, 950, 1200, 3000];
+const OUTPUT_MAX: usize = 4096;
+/// With this much output, a check is about as large as the packets that a tunnel lets through.
+const TUNNEL_OUTPUT_BYTES: Range<usize> = 1000..1300;
+/// An instance that is deregistered while a host is suspended, and never registered again.
+const RETIRED: &str = "retired";
 const NODE_CHECK: &str = "disk";
 /// Only a few members register instances, which keeps runs cheap.
 const OWNERS_MIN: usize = 4;
@@ -50,9 +56,10 @@ pub(super) struct Clients<'a> {
 }
 
 impl<'a> Clients<'a> {
-    /// The owners include a host with each fault, and at least two other hosts that have a path.
+    /// The owners include a host with each fault, all hosts that depart, and at least two other hosts that have a path.
     pub(super) fn new(setup: &'a Setup, mut rng: SeededRng) -> Self {
         let mut owners: Vec<HostId> = setup.named_hosts().filter_map(|it| it.first().copied()).collect();
+        owners.extend((0..setup.members).filter(|host| setup.departs(*host)));
         owners.sort_unstable();
         owners.dedup();
         let mut others: Vec<HostId> =
@@ -67,6 +74,9 @@ impl<'a> Clients<'a> {
         for owner in self.owners.clone() {
             let check = ttl_check(NODE_CHECK, Some(Health::Passing));
             world.ask_registry(owner, RegistryCommand::RegisterCheck(check));
+            if self.setup.first_suspension().is_some() {
+                world.ask_registry(owner, registration(RETIRED, Service::default(), Vec::new()));
+            }
             for service in SERVICES {
                 // One owner's large instances start as critical.
                 let passes = service.1 == 0 || self.owners.last() != Some(&owner);
@@ -82,7 +92,7 @@ impl<'a> Clients<'a> {
             let action = Action::Tcp { address: "127.0.0.1:80".into() }.into();
             let probe = Probe::Run { interval: PROBE_INTERVAL, timeout: PROBE_INTERVAL, action };
             let check = CheckSpec { probe, ..ttl_check(PROBED, None) };
-            world.ask_registry(owner, registration(PROBED, Service::default(), vec![check]));
+            ask(self.setup, world, owner, registration(PROBED, Service::default(), vec![check]));
         }
     }
 
@@ -95,15 +105,20 @@ impl<'a> Clients<'a> {
         if is_change_due && let Some(&owner) = self.owners.get(self.failed) {
             self.failed += 1;
             let check = format!("{}:0", SERVICES[self.rng.index(SERVICES.len())].0);
-            world.ask_registry(owner, self.report(&check, Health::Critical));
+            ask(self.setup, world, owner, self.report(&check, Health::Critical));
         } else if is_change_due {
             let owner = self.owners[self.rng.index(self.owners.len())];
             if let Some(command) = world.host(owner).node().map(|node| self.change(owner, node)) {
-                world.ask_registry(owner, command);
+                ask(self.setup, world, owner, command);
             }
         }
         if now >= onset && is_due(now, 350) {
             self.misbehave(world, now);
+        }
+        if self.setup.first_suspension().is_some_and(|at| at < now && now <= at + TICK) {
+            for &owner in &self.owners {
+                ask(self.setup, world, owner, RegistryCommand::Deregister(RETIRED.into()));
+            }
         }
     }
 
@@ -117,15 +132,19 @@ impl<'a> Clients<'a> {
                 let bytes = if is_burst { 1050 / self.owners.len() } else { 8 };
                 let tags = [incompressible(&mut self.rng, bytes).as_str().into()].into();
                 let service = Service { tags, port: self.turn as i64, ..Service::default() };
-                world.ask_registry(owner, registration(&id, service, Vec::new()));
+                ask(self.setup, world, owner, registration(&id, service, Vec::new()));
             }
         }
     }
 
     fn change(&mut self, owner: HostId, node: &Node) -> RegistryCommand {
         let service @ (id, _, checks) = SERVICES[self.rng.index(SERVICES.len())];
-        let failing =
-            |id: &str| node.checks().find(|it| *it.spec.service_id == *id && it.status != Health::Passing);
+        // Checks that the member has added by itself are not for clients to change.
+        let is_ours = |spec: &CheckSpec| matches!(spec.probe, Probe::Ttl(_) | Probe::Maintenance);
+        let failing = |id: &str| {
+            node.checks()
+                .find(|it| *it.spec.service_id == *id && it.status != Health::Passing && is_ours(&it.spec))
+        };
         if let Some(check) = failing("").or(failing(id)).filter(|_| self.rng.chance(0.6)) {
             if check.spec.probe != Probe::Maintenance {
                 return self.report(&check.spec.id, Health::Passing);
@@ -169,7 +188,13 @@ impl<'a> Clients<'a> {
     }
 
     fn report(&mut self, check: &str, status: Health) -> RegistryCommand {
-        let bytes = OUTPUT_BYTES[self.rng.index(OUTPUT_BYTES.len())];
+        let bytes = if !self.setup.includes(Tunnel) {
+            OUTPUT_BYTES[self.rng.index(OUTPUT_BYTES.len())]
+        } else if self.rng.chance(0.5) {
+            TUNNEL_OUTPUT_BYTES.start + self.rng.index(TUNNEL_OUTPUT_BYTES.len())
+        } else {
+            self.rng.index(OUTPUT_MAX)
+        };
         RegistryCommand::Report { check: check.into(), status, output: incompressible(&mut self.rng, bytes) }
     }
 
@@ -182,15 +207,22 @@ impl<'a> Clients<'a> {
         for &owner in &self.owners {
             if self.setup.has(owner, &[Flapping]) {
                 let checks = vec![ttl_check(NOISE, status)];
-                world.ask_registry(owner, registration(NOISE, Service::default(), checks));
+                ask(self.setup, world, owner, registration(NOISE, Service::default(), checks));
             }
             if bytes > 0 && self.setup.has(owner, &[Leak, UnlimitedLeak]) {
                 let id = format!("{NOISE}-{}", self.leaked);
                 let meta = [("padding".into(), ".".repeat(bytes).as_str().into())].into();
                 let service = Service { meta, ..Service::default() };
-                world.ask_registry(owner, registration(&id, service, vec![ttl_check(&id, status)]));
+                ask(self.setup, world, owner, registration(&id, service, vec![ttl_check(&id, status)]));
             }
         }
+    }
+}
+
+/// Sends a command from a client on the owner's host, if that client is running.
+fn ask<R: Rider>(setup: &Setup, world: &mut World<R>, owner: HostId, command: RegistryCommand) {
+    if setup.has_clients(owner, world.now()) {
+        world.ask_registry(owner, command);
     }
 }
 
@@ -201,7 +233,14 @@ fn registration(id: &str, service: Service, checks: Vec<CheckSpec>) -> RegistryC
 
 fn ttl_check(id: &str, status: Option<Health>) -> CheckSpec {
     let probe = Probe::Ttl(Duration::from_secs(3600));
-    CheckSpec { id: id.into(), name: id.into(), status, probe, output_max: 4096, ..CheckSpec::default() }
+    CheckSpec {
+        id: id.into(),
+        name: id.into(),
+        status,
+        probe,
+        output_max: OUTPUT_MAX,
+        ..CheckSpec::default()
+    }
 }
 
 fn incompressible(rng: &mut SeededRng, bytes: usize) -> String {

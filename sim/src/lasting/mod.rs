@@ -5,7 +5,10 @@
 
 mod clients;
 mod deadlines;
+mod draw;
+mod membership;
 mod setup;
+mod truth;
 mod usage;
 
 use std::cell::RefCell;
@@ -16,10 +19,14 @@ use std::time::Duration;
 use tidings_core::Time;
 
 use self::clients::Clients;
-pub(crate) use self::deadlines::Change;
 use self::deadlines::Deadlines;
+pub(crate) use self::draw::draw;
+use self::membership::Membership;
 pub(crate) use self::setup::Setup;
+pub(crate) use self::truth::Change;
+use self::truth::Received;
 use self::usage::Usage;
+use crate::faults::LastingFault;
 use crate::harness::cluster::Cluster;
 use crate::net::{HostId, address};
 use crate::rider::Rider;
@@ -36,7 +43,7 @@ const JOIN_AFTER: Duration = Duration::from_secs(10);
 /// The minimum time for which the workload runs under the faults.
 pub(crate) const WORK_MIN: Duration = Duration::from_secs(20);
 /// How long a run waits for the right answers. It is longer than every deadline.
-const WAIT_MAX: Duration = Duration::from_secs(60);
+const WAIT_MAX: Duration = Duration::from_secs(120);
 
 /// The measurements of a run.
 #[derive(Debug)]
@@ -57,7 +64,8 @@ pub(crate) fn prepare<R: Rider>(cluster: &mut Cluster<R>, setup: &Setup) {
     cluster.add(config);
 }
 
-/// Runs the workload for `time`, and then crashes an owner. `on_miss` decides whether a missed bound ends the run.
+/// Runs the workload for `time`, watches the faults play out, and then crashes an owner. `on_miss` decides whether a
+/// missed bound ends the run.
 pub(crate) fn run<R: Rider>(
     cluster: &mut Cluster<R>,
     setup: &Setup,
@@ -68,14 +76,18 @@ pub(crate) fn run<R: Rider>(
     let mut clients = Clients::new(setup, rng.part(0));
     let mut deadlines = Deadlines::new(setup, &cluster.world, &clients.owners);
     let mut victims = clients.owners.clone();
-    victims.retain(|host| *host != setup.hub && setup.has_path(*host));
+    victims.retain(|host| *host != setup.hub && setup.has_path(*host) && !setup.departs(*host));
     if victims.is_empty() {
         return Err(nothing_checked(cluster.now(), Change::Failure));
     }
     let usage = Rc::new(RefCell::new(Usage::default()));
-    let watcher = Rc::clone(&usage);
+    let membership = Rc::new(RefCell::new(Membership::new(setup, &cluster.world)));
+    let received = Rc::new(RefCell::new(Received::default()));
+    let watchers = (Rc::clone(&usage), Rc::clone(&membership), Rc::clone(&received));
     cluster.watch(move |world: &World<R>, host: HostId, observed: &Observation<'_>| {
-        watcher.borrow_mut().see(world, host, observed);
+        watchers.0.borrow_mut().see(world, host, observed);
+        watchers.1.borrow_mut().see(world, host, observed);
+        watchers.2.borrow_mut().see(host, observed);
         None
     });
     clients.start(&mut cluster.world);
@@ -88,16 +100,19 @@ pub(crate) fn run<R: Rider>(
             }
             if is_due(now, 1000) {
                 clients.repeat(&mut cluster.world);
+                rejoin(&mut cluster.world, setup);
             }
             if now >= setup.onset + JOIN_AFTER && is_due(now, 5000) {
                 join(&mut cluster.world, setup);
             }
-            deadlines.poll(&cluster.world).or(usage.borrow_mut().violation.take()).map_or(Ok(()), on_miss)?;
+            let found = deadlines.poll(&cluster.world, received.take());
+            let found = found.or(membership.borrow_mut().poll(&cluster.world));
+            found.or(usage.borrow_mut().violation.take()).map_or(Ok(()), on_miss)?;
             cluster.try_run(TICK)?;
         }
         Ok::<(), Violation>(())
     };
-    run_until(cluster, Time::ZERO + time)?;
+    run_until(cluster, setup.watch_until().max(Time::ZERO + time))?;
     cluster.stop(victims[rng.index(victims.len())], rng.chance(0.5));
     let end = cluster.now() + TICK;
     run_until(cluster, end)?;
@@ -119,6 +134,15 @@ fn join<R: Rider>(world: &mut World<R>, setup: &Setup) {
         None => world.start(setup.members, Start::Fresh),
     }
     world.join(setup.members, &[setup.hub]);
+}
+
+/// Retries the joins of rebooted members that are still alone, as agents do.
+fn rejoin<R: Rider>(world: &mut World<R>, setup: &Setup) {
+    for host in (0..setup.members).filter(|host| setup.has(*host, &[LastingFault::Reboot])) {
+        if world.host(host).node().is_some_and(|node| node.members().all().len() == 1) {
+            world.join(host, &[setup.hub]);
+        }
+    }
 }
 
 fn nothing_checked(at: Time, change: Change) -> Violation {

@@ -131,6 +131,11 @@ impl Clock {
         self.set_back += by;
     }
 
+    /// Makes only the time of day fall behind.
+    pub(crate) fn delay_time_of_day(&mut self, by: Duration) {
+        self.set_back += by;
+    }
+
     /// Lets the monotonic time advance again from its current reading. Call this to cut short the pause that follows
     /// [`set_back`](Self::set_back).
     pub fn go_on(&mut self, now: Time) {

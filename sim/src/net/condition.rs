@@ -147,6 +147,8 @@ pub struct LinkFault {
     rejects: bool,
     /// Attempts to connect over these links get no response.
     drops_dials: bool,
+    /// The largest write, in bytes, that a stream can carry over these links.
+    write_max: usize,
     /// The number of the scheduled fault that this belongs to, until it first affects a packet.
     pub(crate) unfired: Option<usize>,
     draw: SeededRng,
@@ -164,6 +166,8 @@ pub type Condition = LinkFault;
 
 /// How long a stream waits before it sends a lost part again.
 const RETRANSMIT: Duration = Duration::from_millis(200);
+/// Bytes of IP and TCP headers, with timestamps.
+const TCP_HEADER_BYTES: usize = 52;
 
 impl LinkFault {
     /// Creates a fault that applies `change` to `links`, with its own RNG stream.
@@ -175,6 +179,7 @@ impl LinkFault {
             change,
             rejects: false,
             drops_dials: false,
+            write_max: usize::MAX,
             unfired: None,
             draw,
             seen: [0; 2],
@@ -194,6 +199,15 @@ impl LinkFault {
     /// Like [`firewall`](Self::firewall), but new connections time out.
     pub(crate) fn silent_firewall(links: Links, draw: SeededRng) -> Self {
         LinkFault { rejects: false, drops_dials: true, ..Self::firewall(links, draw) }
+    }
+
+    /// Like [`Change::Mtu`], but TCP does not learn of the limit either, and keeps resending segments that are too large.
+    pub(crate) fn tunnel(links: Links, mtu: usize, draw: SeededRng) -> Self {
+        LinkFault { write_max: mtu - TCP_HEADER_BYTES, ..Self::new(links, Change::Mtu(mtu), draw) }
+    }
+
+    pub(super) fn drops_write(&self, from: HostId, to: HostId, bytes: usize) -> bool {
+        bytes > self.write_max && from != to && self.links.contain(from, to)
     }
 
     pub(super) fn drops_dials(&self, from: HostId, to: HostId) -> bool {

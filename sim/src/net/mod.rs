@@ -10,7 +10,7 @@ pub mod latency;
 mod lost;
 pub mod stream;
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::BuildHasherDefault;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -128,6 +128,8 @@ pub struct Net {
     pub addresses: Addresses,
     /// The simulated DNS records: the IP addresses that each hostname resolves to.
     pub names: HashMap<String, Vec<IpAddr>>,
+    /// The actual address of each host whose advertised address leads nowhere.
+    misaddressed: BTreeMap<HostId, SocketAddr>,
     conditions: Vec<(ConditionId, LinkFault)>,
     /// Hosts between which no link fault applies.
     spared: BTreeSet<HostId>,
@@ -157,6 +159,7 @@ impl Net {
             zone_of: Vec::new(),
             addresses: Addresses::default(),
             names: HashMap::new(),
+            misaddressed: BTreeMap::new(),
             conditions: Vec::new(),
             spared: BTreeSet::new(),
             fired: BTreeSet::new(),
@@ -174,6 +177,27 @@ impl Net {
     #[must_use]
     pub fn zone(&self, host: HostId) -> u32 {
         self.zone_of.get(host).copied().unwrap_or(0)
+    }
+
+    /// Moves a host to an address in 172.16.0.0/12, without telling its process.
+    pub(crate) fn misaddress(&mut self, host: HostId, port: u16) {
+        let actual = SocketAddr::from((Ipv4Addr::from(0xac10_0001 + host as u32), port));
+        self.addresses.insert(actual, host);
+        self.misaddressed.insert(host, actual);
+    }
+
+    pub(crate) fn restore_address(&mut self, host: HostId) {
+        self.misaddressed.remove(&host);
+    }
+
+    /// The source address of a host's packets.
+    pub(crate) fn source(&self, host: HostId, advertised: SocketAddr) -> SocketAddr {
+        self.misaddressed.get(&host).copied().unwrap_or(advertised)
+    }
+
+    /// The host that receives what `from` sends to an address. A host always reaches itself.
+    pub(crate) fn route(&self, from: HostId, to: SocketAddr) -> Option<HostId> {
+        self.addresses.get(&to).copied().filter(|host| *host == from || self.source(*host, to) == to)
     }
 
     /// Activates a link fault, and returns the ID to pass to [`lift`](Self::lift) to end it.
@@ -227,6 +251,11 @@ impl Net {
     pub(crate) fn drops_dials(&self, from: HostId, to: HostId) -> bool {
         !self.is_spared(from, to)
             && self.conditions.iter().any(|(_, condition)| condition.drops_dials(from, to))
+    }
+
+    /// Whether a tunnel drops the segments of a write of this size now.
+    pub(crate) fn drops_write(&self, from: HostId, to: HostId, bytes: usize) -> bool {
+        !self.is_spared(from, to) && self.conditions.iter().any(|(_, it)| it.drops_write(from, to, bytes))
     }
 
     /// Returns the ID of the fault that is holding back packets on a link, if any. Such a fault queues packets until it

@@ -2,8 +2,8 @@
 
 use super::Script;
 use super::demand::{Checked, demand};
-use crate::faults::{Fault, FaultKind, LastingFault, Pick};
-use crate::lasting::{Setup, WORK_MIN};
+use crate::faults::{FaultKind, LastingFault, Pick};
+use crate::lasting::{self, Setup, WORK_MIN};
 use crate::rng::{Purpose, SeededRng};
 
 /// No other part of a script uses this RNG stream.
@@ -30,16 +30,9 @@ impl Script {
                 self.fault.push(fault);
                 continue;
             }
-            let mut drawn = Setup::draw(self.members, &mut rng);
-            if rng.chance(0.3) {
-                drawn.push((LastingFault::NoBatches, Pick::These(rng.choose(self.members, 1))));
-            }
+            self.fault.extend(lasting::draw(self.members, fault.at, &mut rng));
             if rng.chance(0.3) {
                 self.config.keys.get_or_insert(vec![1]);
-            }
-            for (kind, members) in drawn {
-                let what = FaultKind::Lasting { kind, members };
-                self.fault.push(Fault { at: fault.at, lasts: None, stream: None, what });
             }
         }
         self.number_streams();
@@ -75,10 +68,37 @@ impl Script {
                 "do.lasting.members",
                 "requires a `kind`",
             )?;
-            require(fault.lasts.is_none(), "for", "must be omitted, because a lasting fault never ends")?;
-            require(fault.at == self.fault[0].at, "at", "must be the same for all lasting faults")?;
             require(
-                fault.at + WORK_MIN <= self.time,
+                !kind.needs_bystanders() || *members != Pick::All,
+                "do.lasting.members",
+                "must select some of the members, because this fault cannot affect all of them",
+            )?;
+            let is_pair =
+                matches!(members, Pick::These(hosts) if hosts.len() == 2) || *members == Pick::Random(2);
+            require(
+                *kind != LastingFault::UnreachablePair || is_pair,
+                "do.lasting.members",
+                "must select two members",
+            )?;
+            let is_durable = self.registry.as_ref().is_some_and(|it| it.durable);
+            require(
+                *kind != LastingFault::Reboot || is_durable,
+                "do.lasting",
+                "requires `registry.durable`",
+            )?;
+            if kind.is_temporary() {
+                require(fault.lasts.is_some(), "for", "must say when the hosts return")?;
+            } else if !LastingFault::UNREACHABLE.contains(kind) {
+                require(fault.lasts.is_none(), "for", "must be omitted, because this fault never ends")?;
+            }
+            let onset = self.fault[0].at;
+            if kind.is_absence() {
+                require(fault.at >= onset, "at", "must not be earlier than that of the first fault")?;
+            } else {
+                require(fault.at == onset, "at", "must be the same as that of the first fault")?;
+            }
+            require(
+                onset + WORK_MIN <= self.time,
                 "at",
                 &format!("must be at least {WORK_MIN:?} before `time`"),
             )?;
@@ -92,7 +112,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::lasting::{self, Change, Figures};
+    use crate::lasting::{Change, Figures};
     use crate::watch::Violation;
 
     fn script(members: usize, kinds: &[&str]) -> String {
@@ -110,7 +130,7 @@ mod tests {
     fn seeds_cover_every_fault_with_and_without_encryption() {
         let script = Script::parse(&script(12, &["random"])).unwrap();
         let mut seen = BTreeSet::new();
-        for seed in 0..200 {
+        for seed in 0..1000 {
             let expanded = script.expand(seed);
             assert_eq!(Script::parse(&expanded.to_text()).unwrap().expand(seed), expanded);
             for fault in &expanded.fault {
@@ -118,7 +138,7 @@ mod tests {
                 seen.insert((kind as u8, expanded.config.keys.is_some()));
             }
         }
-        assert_eq!(seen.len(), 2 * LastingFault::NoBatches as usize);
+        assert_eq!(seen.len(), 2 * LastingFault::ShortRetention as usize);
     }
 
     #[test]
@@ -151,6 +171,9 @@ mod tests {
             (valid.replace("45s", "30s"), "20s before `time`"),
             (format!("{valid}for = '1s'"), "never ends"),
             (format!("{valid}[[fault]]\nat = '1s'\ndo.clog = {{}}"), "other kinds of faults"),
+            (script(4, &["wrong-address"]), "some of the members"),
+            (valid.replace("'loss'", "'unreachable-pair', members = [1]"), "two members"),
+            (valid.replace("'loss'", "'suspend', members = [1]"), "when the hosts return"),
         ] {
             let error = Script::parse(&text).unwrap_err();
             assert!(error.contains(message), "{error}");

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::fmt;
 
 /// The letters of the invariants, and the highest number for each.
-const FAMILIES: [(u8, u32); 4] = [(b'M', 21), (b'S', 9), (b'L', 20), (b'R', 17)];
+const FAMILIES: [(u8, u32); 4] = [(b'M', 21), (b'S', 9), (b'L', 24), (b'R', 17)];
 
 /// A set of built-in invariants. Checkers add to it through a shared reference to the world.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

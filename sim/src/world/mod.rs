@@ -347,7 +347,7 @@ impl<R: Rider> World<R> {
     fn handle(&mut self, event: SimEvent) {
         match event {
             SimEvent::Datagram { from, to, for_rider, payload } => {
-                let from = self.slots[from as usize].addr;
+                let from = self.net().source(from as usize, self.slots[from as usize].addr);
                 if for_rider {
                     self.deliver(to as usize, HostInput::Message { from, payload });
                 } else {
