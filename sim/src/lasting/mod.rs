@@ -105,9 +105,12 @@ pub(crate) fn run<R: Rider>(
             if now >= setup.onset + JOIN_AFTER && is_due(now, 5000) {
                 join(&mut cluster.world, setup);
             }
-            let found = deadlines.poll(&cluster.world, received.take());
-            let found = found.or(membership.borrow_mut().poll(&cluster.world));
-            found.or(usage.borrow_mut().violation.take()).map_or(Ok(()), on_miss)?;
+            let found = [
+                deadlines.poll(&cluster.world, received.take()),
+                membership.borrow_mut().poll(&cluster.world),
+                usage.borrow_mut().violation.take(),
+            ];
+            found.into_iter().flatten().try_for_each(on_miss)?;
             cluster.try_run(TICK)?;
         }
         Ok::<(), Violation>(())

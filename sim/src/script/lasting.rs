@@ -109,11 +109,17 @@ impl Script {
 
 #[cfg(test)]
 mod tests {
+    use std::cell::RefCell;
     use std::collections::BTreeSet;
+    use std::rc::Rc;
+    use std::time::Duration;
+
+    use tidings_core::{Input, Reply, StreamEvent};
 
     use super::*;
     use crate::lasting::{Change, Figures};
-    use crate::watch::Violation;
+    use crate::watch::{Observation, Violation};
+    use crate::world::World;
 
     fn script(members: usize, kinds: &[&str]) -> String {
         let faults =
@@ -155,6 +161,87 @@ mod tests {
         let slow = "[net]\nlatency.constant = '4s'\n[config]\nprobe_interval = '60s'\nprobe_timeout = '30s'";
         let found = run(&(script(4, &["no-tcp"]) + slow)).unwrap_err();
         assert_eq!(found.invariant, "L15 failure arrives");
+    }
+
+    /// Five members, with faults of one host each that begin at 1 s.
+    fn with_faults(faults: &[(&str, usize, Option<u64>)]) -> Script {
+        let faults = faults.iter().map(|(kind, host, secs)| {
+            let lasts = secs.map(|secs| format!("for = '{secs}s'")).unwrap_or_default();
+            format!("[[fault]]\nat = '1s'\n{lasts}\ndo.lasting = {{ kind = '{kind}', members = [{host}] }}\n")
+        });
+        Script::parse(&format!(
+            "members = 5\ntime = '21s'\n[registry]\n{}",
+            faults.collect::<Vec<_>>().concat()
+        ))
+        .unwrap()
+    }
+
+    /// The members are right about the actual faults, so they must be wrong about the ones that the checks assume.
+    #[test]
+    fn answers_and_events_that_contradict_the_faults_fail_the_run() {
+        fn only<const NUMBER: u8>(found: Violation) -> Result<(), Violation> {
+            if found.invariant.starts_with(&format!("L{NUMBER} ")) { Err(found) } else { Ok(()) }
+        }
+        let fails = |assumed: &[_], actual: &[_], on_miss: fn(Violation) -> Result<(), Violation>| {
+            let (assumed, mut cluster) = (with_faults(assumed), with_faults(actual).start(1));
+            lasting::run(&mut cluster, &assumed.lasting().unwrap(), assumed.time, on_miss)
+                .unwrap_err()
+                .invariant
+        };
+        let (none, cut, loss) = (("none", 1, None), ("partition", 1, Some(15)), ("power-loss", 0, None));
+        assert!(fails(&[("wrong-address", 1, None)], &[none], only::<21>).starts_with("L21"));
+        assert!(fails(&[none], &[cut], only::<22>).starts_with("L22"));
+        assert!(fails(&[("suspend", 1, Some(90))], &[cut], only::<23>).starts_with("L23"));
+        let suspended = |secs| [loss, ("suspend", 1, Some(secs))];
+        assert!(fails(&suspended(15), &suspended(25), only::<24>).starts_with("L24"));
+    }
+
+    #[test]
+    fn hosts_receive_only_what_their_faults_let_through() {
+        // Whether the host receives datagrams, accepts connections, and gets data on the connections that it opens.
+        for (kind, secs, expected) in [
+            ("none", None, [true, true, true]),
+            ("only-tcp-out", None, [false, false, true]),
+            ("only-tcp-out-rejecting", None, [false, false, true]),
+            ("lost-address", None, [false, false, true]),
+            ("changed-address", None, [false, false, true]),
+            ("suspend-clocks-jump", Some(39), [false, false, false]),
+        ] {
+            let mut cluster = with_faults(&[(kind, 1, secs)]).start(1);
+            let seen = Rc::new(RefCell::new([false; 3]));
+            let watcher = Rc::clone(&seen);
+            // Anything that had been queued during the suspension would arrive at its very end.
+            cluster.run(Duration::from_secs(2)).watch(move |_: &World, host, observed: &Observation<'_>| {
+                let index = match observed {
+                    Observation::Input(Input::Datagram { .. }) => 0,
+                    Observation::Input(Input::Stream { event: StreamEvent::Accepted { .. }, .. }) => 1,
+                    Observation::Input(Input::Stream { event: StreamEvent::Data(_), .. }) => 2,
+                    _ => return None,
+                };
+                watcher.borrow_mut()[index] |= host == 1;
+                None
+            });
+            cluster.join(0, &[1]);
+            cluster.join(1, &[0]);
+            cluster.run(Duration::from_secs(38));
+            assert_eq!(*seen.borrow(), expected, "{kind}");
+        }
+    }
+
+    #[test]
+    fn a_tunnel_carries_only_small_writes() {
+        for (tag_bytes, succeeds) in [(0, true), (450, false)] {
+            let mut cluster = with_faults(&[("tunnel", 1, None)]).start(1);
+            for host in 0..5 {
+                let mut rng = SeededRng::of(1, Purpose::Work, host as u64);
+                let tag: String = (0..tag_bytes).map(|_| char::from(b'!' + rng.below(94) as u8)).collect();
+                cluster.set_tags(host, &[("padding", &tag)]);
+            }
+            let join = cluster.run(Duration::from_secs(2)).join(1, &[0]);
+            cluster.run(Duration::from_secs(15));
+            let has_joined = matches!(cluster.reply(1, join), Some(Ok(Reply::Joined { contacted: 1, .. })));
+            assert_eq!(has_joined, succeeds, "{tag_bytes} bytes");
+        }
     }
 
     #[test]

@@ -171,12 +171,12 @@ impl Filter {
         let mut choices = vec![Choice { kinds, messages }];
         if let Some(name) = invariant {
             let id = name.split(' ').next().unwrap_or_default();
-            let liveness = (1..=9).chain(13..=20).any(|number| id == format!("L{number}"));
+            let liveness = (1..=9).chain(13..=24).any(|number| id == format!("L{number}"));
             let fits = |known: &str| id == known || known == "L" && liveness;
             let Some((_, sorts, messages)) = INVARIANTS.iter().find(|(known, ..)| fits(known)) else {
                 return Err(format!(
                     "cannot filter by invariant `{name}`; valid values: M1 to M16, S1 to S7, S9, R1 to R11, \
-                     R15 to R17, L1 to L9, L13 to L20"
+                     R15 to R17, L1 to L9, L13 to L24"
                 ));
             };
             choices.push(Choice { kinds: owned(sorts), messages: owned(messages) });
