@@ -22,7 +22,7 @@ pub(crate) const TEST: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 254);
 const HOSTS: &str = "10.77.0.0/25";
 
 /// Runs a command that has to succeed.
-fn run(words: &str) {
+pub(crate) fn run(words: &str) {
     let mut words = words.split(' ');
     let output = Command::new(words.next().unwrap()).args(words.clone()).output().unwrap();
     assert!(output.status.success(), "{words:?}: {output:?}");
@@ -55,7 +55,18 @@ pub(crate) fn passes_inside_as_root(test: &str) -> bool {
     passes(&mut unshare(), test)
 }
 
+/// Like [`passes_inside_as_root`], but sets these variables, and also returns the output instead of printing it.
+pub(crate) fn run_inside_as_root(test: &str, variables: &[(&str, &str)]) -> (bool, String) {
+    run_inside(unshare().envs(variables.iter().copied()), test)
+}
+
 fn passes(command: &mut Command, test: &str) -> bool {
+    let (has_passed, output) = run_inside(command, test);
+    println!("{output}");
+    has_passed
+}
+
+fn run_inside(command: &mut Command, test: &str) -> (bool, String) {
     // Removed here, whatever becomes of the sandbox.
     let dir = tempfile::tempdir().unwrap();
     command.arg(env::current_exe().unwrap()).args(["--exact", test, "--include-ignored", "--nocapture"]);
@@ -65,8 +76,7 @@ fn passes(command: &mut Command, test: &str) -> bool {
     // Closed with this process, however that ends.
     let _alive = child.stdin.take();
     let output = child.wait_with_output().unwrap();
-    println!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    output.status.success()
+    (output.status.success(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
 }
 
 /// Builds the hosts with these names.
@@ -95,6 +105,19 @@ pub(crate) fn hosts(names: &[&str]) -> Vec<Host> {
         Host::new(ip, &["nsenter", &format!("--net={NETWORKS}/{name}")])
     };
     names.iter().enumerate().map(host).collect()
+}
+
+/// Moves the calling thread into a host's network. The sockets that it opens from then on belong to that host.
+pub(crate) fn enter_network(name: &str) {
+    let network = File::open(format!("{NETWORKS}/{name}")).unwrap();
+    #[cfg(target_os = "linux")]
+    {
+        use std::os::fd::AsRawFd as _;
+        // SAFETY: The call takes no pointers, and the descriptor is open.
+        let result = unsafe { nix::libc::setns(network.as_raw_fd(), nix::libc::CLONE_NEWNET) };
+        assert_eq!(result, 0, "{name}: {}", std::io::Error::last_os_error());
+    }
+    drop(network);
 }
 
 /// Packets between a host and all others that are lost.

@@ -133,7 +133,7 @@ impl Clients {
 }
 
 /// The instances that DNS offers. Uses TCP, because a UDP response may omit instances.
-pub(super) async fn resolve(ip: Ipv4Addr, service: &str) -> Option<BTreeSet<Port>> {
+async fn resolve(ip: Ipv4Addr, service: &str) -> Option<BTreeSet<Port>> {
     let header: &[u8] = b"\0\x01\0\0\0\x01\0\0\0\0\0\0";
     let query =
         [header, &[service.len() as u8], service.as_bytes(), b"\x07service\x06consul\0\0\x21\0\x01"].concat();

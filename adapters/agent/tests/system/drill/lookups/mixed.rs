@@ -1,4 +1,4 @@
-//! A cluster in which every other agent runs 0.5.0, whose records do not say how healthy an instance is.
+//! A cluster in which every other agent runs a release. The records of 0.5.0 do not say how healthy an instance is.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -7,8 +7,9 @@ use std::{env, thread};
 use serde_json::{Value, json};
 use tidings_test_support::wait::{poll, poll_within};
 
-use super::ledger::{DEADLINE, Instance};
-use super::site::{ALL_LOOKUPS, Site, ports};
+use super::ledger::Instance;
+use super::site::{ALL_LOOKUPS, Site, definition, ports, ttl_check};
+use super::truth::DEADLINE;
 use super::{HOLD, TAGS, deploy_broken, fail_and_recover, in_sandbox, update_healthy};
 use crate::drill::fleet::tested_program;
 
@@ -17,7 +18,7 @@ use crate::drill::fleet::tested_program;
 fn two_versions_agree_through_a_rollback_and_an_upgrade() {
     in_sandbox("mixed::two_versions_agree_through_a_rollback_and_an_upgrade", 12, |hosts| {
         let (current, released) =
-            (tested_program(), env::var("TIDINGS_RELEASED").expect("the agent of 0.5.0"));
+            (tested_program(), env::var("TIDINGS_RELEASED").expect("the agent of a release"));
         let settings = json!({"timings": {"registry": {"records_bytes_max": 2_000_000}}});
         let mut site = Site::start("mixed", hosts, &[&current, &released], &settings);
         let everyone: Vec<usize> = (0..hosts.len()).collect();
@@ -42,8 +43,14 @@ fn two_versions_agree_through_a_rollback_and_an_upgrade() {
             restart_while_critical(&mut site, instance, program);
         }
 
-        (6000..6100)
-            .for_each(|port| site.register(Instance { service: "leak", owner: 1, port }, TAGS[1], true));
+        for port in 6000..6100 {
+            let instance = Instance { service: "leak", owner: 1, port };
+            let body = definition(instance, TAGS[1], &ttl_check("1h", true));
+            let response = site.machines[1].request("PUT", "/v1/agent/service/register", &body);
+            // Releases after 0.5.0 reject registrations past their share.
+            let text = response.text();
+            assert!(response.status == 200 || text.contains("its share of the catalog"), "{text}");
+        }
         wait_for_same_checks(&site);
         let printed = site.doctor(0);
         assert!(printed.contains("h1 (catalog-share)") && printed.contains("12 of 12 members"), "{printed}");
@@ -74,7 +81,7 @@ fn restart_while_critical(site: &mut Site, instance: Instance, program: &str) {
 fn wait_for_offers(site: &Site, instance: Instance, is_offered: bool) {
     let offers =
         |host: usize| ports(&site.get(host, "/v1/health/service/web?passing")).contains(&instance.port);
-    poll_within(DEADLINE, || match (0..site.agents.len()).find(|host| offers(*host) != is_offered) {
+    poll_within(DEADLINE, || match (0..site.machines.len()).find(|host| offers(*host) != is_offered) {
         Some(host) => Err(format!("h{host} has {}", site.get(host, "/v1/health/checks/web").text())),
         None => Ok(()),
     });
@@ -89,7 +96,7 @@ fn wait_for_same_checks(site: &Site) {
     };
     poll(|| {
         let first = checks(0);
-        (1..site.agents.len()).try_for_each(|host| match first.symmetric_difference(&checks(host)).next() {
+        (1..site.machines.len()).try_for_each(|host| match first.symmetric_difference(&checks(host)).next() {
             Some(check) => Err(format!("h0 and h{host} differ in {check:?}")),
             None => Ok(()),
         })

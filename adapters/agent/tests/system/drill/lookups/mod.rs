@@ -1,13 +1,33 @@
-//! Drills of lookups under faults that never heal. Clients of real agents use HTTP, blocking queries and DNS, and the
-//! [`ledger`] finds their wrong and late answers. The deadline is real time, so `.ci/long lookups` runs one drill at a time.
+//! Drills of lookups under lasting faults. Each instance is a real server that returns its ID. Clients on every host look up
+//! the instances with HTTP, blocking queries and DNS, and connect to them. [`truth`] derives the right answers from what the
+//! drill did, and the [`ledger`] finds the wrong ones. The deadlines are real time, so `.ci/long lookups` runs one drill at
+//! a time. The drills in [`compare`] run generated [plans](plan) and fixed [`cases`], on Tidings and on Consul.
 //!
-//! `TIDINGS_DRILL_AGENT` names the agent to test instead of this build, and `TIDINGS_RELEASED` the agent of 0.5.0.
+//! | Variable | Value |
+//! |---|---|
+//! | `TIDINGS_FAULT_SEEDS` | `7`, or `0..40`. A seed decides the faults, the changes to instances and their timing |
+//! | `TIDINGS_DRILL` | Only these fixed plans, such as `tunnel,cut-off` |
+//! | `TIDINGS_DRILL_JOBS` | How many plans run at once. The default is 7 |
+//! | `TIDINGS_DRILL_AGENT` | The agent to test, instead of this build |
+//! | `TIDINGS_CONSUL` | Consul 1.8.7. Without it, the plans run only on Tidings |
+//! | `TIDINGS_RELEASED` | The agent of 0.5.0 or a later release, for the mixed cluster |
 
+mod cases;
+mod clients;
+mod compare;
+mod counts;
+mod fault;
 mod ledger;
+mod machine;
 mod mixed;
+mod network;
 mod paths;
 mod placeholder;
+mod plan;
+mod run;
 mod site;
+mod systems;
+mod truth;
 
 use std::collections::VecDeque;
 use std::thread::{self, sleep};
@@ -16,11 +36,10 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 
 use self::ledger::Instance;
-use self::site::{ALL_LOOKUPS, Site, definition};
+use self::site::{ALL_LOOKUPS, Site, definition, ttl_check};
 use super::expectations::Port;
 use super::fleet::tested_program;
 use crate::consistency::sandbox::{self, Cut};
-use crate::support::web::request;
 use crate::support::{Host, skipped};
 
 /// Kinds of packets, in the syntax of nft.
@@ -54,7 +73,7 @@ fn answers_stay_right_under_lasting_faults() {
             "encrypt_key": "AAECAwQFBgcICQoLDA0ODw==",
             "timings": {"registry": {"records_bytes_max": 3_000_000}},
         });
-        let mut site = Site::start("lasting-faults", hosts, &[&tested_program()], &settings);
+        let site = Site::start("lasting-faults", hosts, &[&tested_program()], &settings);
         let everyone: Vec<usize> = (0..hosts.len()).collect();
         for service in ["failing", "updated", "broken"] {
             everyone.iter().for_each(|host| site.start_clients(*host, service, &ALL_LOOKUPS));
@@ -125,8 +144,8 @@ fn deploy_broken(site: &Site, owners: &[usize], end: Instant) {
 fn leak(site: &Site, owner: usize, end: Instant) -> String {
     let (mut accepted, mut rejected, mut error) = (0, 0, String::new());
     for port in (10_000..).take_while(|_| Instant::now() < end) {
-        let body = definition(Instance { service: "leak", owner, port }, TAGS[1], true);
-        let response = request(site.agents[owner].http, "PUT", "/v1/agent/service/register", &body);
+        let body = definition(Instance { service: "leak", owner, port }, TAGS[1], &ttl_check("1h", true));
+        let response = site.machines[owner].request("PUT", "/v1/agent/service/register", &body);
         if response.status == 200 {
             accepted += 1;
         } else {

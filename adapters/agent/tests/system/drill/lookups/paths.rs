@@ -29,7 +29,7 @@ fn a_failed_check_takes_any_path_that_works() {
             ("owner-without-inbound-tcp", &hosts[OWNER..=OWNER], Cut::Received, TCP_CONNECTIONS, 3000),
         ];
         let passed = rows.map(|(title, faulty, cut, packets, output_len)| {
-            let mut site = Site::start(title, hosts, &[&tested_program()], &json!({}));
+            let site = Site::start(title, hosts, &[&tested_program()], &json!({}));
             (0..hosts.len()).for_each(|host| site.start_clients(host, "web", &ALL_LOOKUPS));
             let instances = (1000..1008).map(|port| Instance { service: "web", owner: OWNER, port });
             instances.clone().for_each(|instance| site.register(instance, 0, true));
@@ -55,7 +55,7 @@ fn a_deployment_passes_narrow_paths() {
             ("all-paths-narrow", &hosts[..9], &hosts[..9]),
         ];
         let passed = rows.map(|(title, hosts, faulty)| {
-            let mut site = Site::start(title, hosts, &[&tested_program()], &json!({}));
+            let site = Site::start(title, hosts, &[&tested_program()], &json!({}));
             // Members send batches only once the cluster has settled.
             sleep(Duration::from_secs(40));
             faulty.iter().for_each(|host| sandbox::cut_only(host, Cut::Received, LARGE_UDP));
@@ -77,7 +77,7 @@ fn a_deployment_passes_narrow_paths() {
 fn deploy_together(site: &Site, ports: Range<Port>) {
     thread::scope(|scope| {
         for port in ports {
-            let owner = usize::from(port) % site.agents.len();
+            let owner = usize::from(port) % site.machines.len();
             let tags = [60; 6].map(noise);
             let body = json!({"name": "web", "id": port.to_string(), "port": port, "tags": tags});
             site.expect(Instance { service: "web", owner, port }, true);

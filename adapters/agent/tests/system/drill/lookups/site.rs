@@ -1,128 +1,147 @@
-//! The agents of a lookup drill, with the applications that register on them and the clients that query them.
+//! The hosts of a lookup drill, with the applications that register on them and the clients that query them.
 
 use std::collections::BTreeSet;
 use std::iter::repeat_with;
-use std::net::Ipv4Addr;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 use std::{fs, thread};
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use tokio::runtime::{Builder, Runtime};
-use tokio::time::{sleep, timeout};
+use tokio::task::JoinHandle;
 
-use super::ledger::{Answer, Change, Client, DEADLINE, Instance, Ledger};
+use super::clients::{Clients, Pace};
+use super::ledger::{Client, Findings, Instance, Ledger, Samples};
+use super::machine::{Behavior, Machine, tidings_arguments};
+use super::truth::{DEADLINE, Truth};
 use crate::consistency::sandbox;
-use crate::drill::clients::resolve;
 use crate::drill::expectations::{Lookup, Port};
-use crate::support::cluster::agents::Agent;
-use crate::support::web::{Response, attempt, request};
+use crate::support::web::Response;
 use crate::support::{Host, until};
 
 pub(super) const ALL_LOOKUPS: [Lookup; 3] = [Lookup::Http, Lookup::BlockingQuery, Lookup::Dns];
-/// Time between the requests of a client that polls. The measured delays include it.
-const PAUSE: Duration = Duration::from_millis(250);
-const TIMEOUT: Duration = Duration::from_secs(20);
+/// For drills with up to hundreds of instances, whose addresses do not change.
+const PACE: Pace = Pace { pause: Duration::from_millis(250), reuse: Duration::from_secs(30) };
 /// How long a drill waits for late changes, in order to measure them.
 const SETTLE_MAX: Duration = Duration::from_secs(15);
+/// Number of lines about errors that are printed. The log has all of them.
+const SHOWN: usize = 12;
 
 pub(super) struct Site {
-    pub(super) agents: Vec<Agent>,
+    pub(super) machines: Vec<Machine>,
+    pub(super) truth: Arc<Mutex<Truth>>,
+    pub(super) start: Instant,
+    /// What the drill did, for the log.
+    pub(super) journal: Arc<Mutex<Vec<String>>>,
     ledger: Arc<Mutex<Ledger>>,
-    clients: Option<Runtime>,
-    title: &'static str,
-    start: Instant,
-    _dir: TempDir,
+    clients: Vec<Arc<Clients>>,
+    running: Mutex<Vec<JoinHandle<()>>>,
+    title: String,
+    dir: Option<TempDir>,
 }
 
 impl Site {
     /// Starts a new cluster on a network without faults. The hosts take turns in running the `programs`.
-    pub(super) fn start(title: &'static str, hosts: &[Host], programs: &[&str], settings: &Value) -> Site {
-        let (dir, start) = (tempfile::tempdir().unwrap(), Instant::now());
+    pub(super) fn start(title: &str, hosts: &[Host], programs: &[&str], settings: &Value) -> Site {
+        let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("settings.json"), settings.to_string()).unwrap();
-        let join = format!("-retry-join={}", hosts[0].addr(7946));
-        let mut agents = Vec::new();
+        let mut machines = Vec::new();
         for (at, (host, program)) in hosts.iter().zip(programs.iter().cycle()).enumerate() {
             sandbox::heal(host);
-            let dns = format!("-dns-addr={}", host.addr(8600));
-            let flags = [
-                "-profile=lan",
-                "-rpc-addr=127.0.0.1:7373",
-                "-http-open",
-                "-config-file=settings.json",
-                &dns,
-                &join,
-            ];
-            agents.push(Agent::of_program(program, host.clone(), dir.path(), &format!("h{at}"), &flags));
-            agents[at].come_back();
+            let name = format!("h{at}");
+            let mut arguments = tidings_arguments(&name, &hosts[0]);
+            arguments.push(format!("-bind={}", host.addr(7946)));
+            machines.push(Machine::new(&name, host, dir.path(), program, arguments));
+            machines[at].agent.start_agent();
         }
-        let clients = Some(Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap());
-        let site = Site { agents, ledger: Arc::default(), clients, title, start, _dir: dir };
+        let mut site = Site::new(title, machines, Truth::new(hosts.len(), Vec::new()), PACE);
+        site.dir = Some(dir);
         (0..hosts.len()).for_each(|at| site.wait_until_ready(at));
         site
+    }
+
+    /// Takes over machines that are set up, and starts the clock.
+    pub(super) fn new(title: &str, machines: Vec<Machine>, truth: Truth, pace: Pace) -> Site {
+        let (start, ledger) = (Instant::now(), Arc::default());
+        let seconds = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs_f64() % 86_400.0;
+        let (hours, minutes) = ((seconds / 3600.0) as u32, (seconds / 60.0) as u32 % 60);
+        let started = format!("Times are since {hours:02}:{minutes:02}:{:04.1} UTC", seconds % 60.0);
+        Site {
+            clients: machines.iter().map(|_| Clients::new(pace, start, Arc::clone(&ledger))).collect(),
+            machines,
+            truth: Arc::new(Mutex::new(truth)),
+            start,
+            journal: Arc::new(Mutex::new(vec![started])),
+            ledger,
+            running: Mutex::default(),
+            title: title.to_owned(),
+            dir: None,
+        }
     }
 
     fn wait_until_ready(&self, host: usize) {
         until("the agent is ready, and knows all others", || {
             self.get(host, "/v1/status/ready").status == 200
-                && self.get(host, "/v1/catalog/nodes").json().as_array().unwrap().len() == self.agents.len()
+                && self.get(host, "/v1/catalog/nodes").json().as_array().unwrap().len() == self.machines.len()
         });
     }
 
     pub(super) fn restart_as(&mut self, host: usize, program: &str) {
-        let agent = &mut self.agents[host];
+        let agent = &mut self.machines[host].agent;
         agent.stop("TERM");
-        program.clone_into(&mut agent.server.program);
-        agent.come_back();
+        program.clone_into(&mut agent.program);
+        agent.start_agent();
         self.wait_until_ready(host);
     }
 
     pub(super) fn get(&self, host: usize, path: &str) -> Response {
-        request(self.agents[host].http, "GET", path, "")
+        self.machines[host].request("GET", path, "")
     }
 
     pub(super) fn put(&self, host: usize, path: &str, body: &str) {
-        let response = request(self.agents[host].http, "PUT", &format!("/v1/agent/{path}"), body);
+        let response = self.machines[host].request("PUT", &format!("/v1/agent/{path}"), body);
         assert_eq!(response.status, 200, "{path} on h{host}: {}", response.text());
     }
 
     /// What `tidings doctor` prints on a host.
     pub(super) fn doctor(&self, host: usize) -> String {
-        let server = &self.agents[host].server;
-        String::from_utf8(server.host.command(&server.program).arg("doctor").output().unwrap().stdout)
-            .unwrap()
+        let agent = &self.machines[host].agent;
+        String::from_utf8(agent.host.command(&agent.program).arg("doctor").output().unwrap().stdout).unwrap()
     }
 
-    /// Records the health that the next request gives an instance.
+    /// Starts an instance's server, and records the health that the next request gives the instance.
     pub(super) fn expect(&self, instance: Instance, is_healthy: bool) {
-        let mut ledger = self.ledger.lock().unwrap();
-        let changes = ledger.changes.entry(instance).or_default();
-        if changes.last().is_some_and(|it| it.is_healthy) != is_healthy {
-            assert!(
-                changes.last().is_none_or(|it| it.at.elapsed() > DEADLINE),
-                "{instance:?} changes too soon"
-            );
-            changes.push(Change { at: Instant::now(), is_healthy });
+        self.machines[instance.owner].serve(instance.port, Behavior::Responds);
+        let mut truth = self.truth.lock().unwrap();
+        let (now, health) = (self.start.elapsed(), truth.health(instance));
+        if health.is_none_or(|(was_healthy, _)| was_healthy != is_healthy) {
+            assert!(health.is_none_or(|(_, due)| due < now), "{instance:?} changes too soon");
+            let cause = format!("{} becomes {}", instance.service, status(is_healthy));
+            truth.set_health(now, instance, is_healthy, DEADLINE, &cause);
         }
     }
 
     /// Registers or updates an instance with new tags.
     pub(super) fn register(&self, instance: Instance, tags: usize, is_healthy: bool) {
         self.expect(instance, is_healthy);
-        self.put(instance.owner, "service/register", &definition(instance, tags, is_healthy));
+        self.put(
+            instance.owner,
+            "service/register",
+            &definition(instance, tags, &ttl_check("1h", is_healthy)),
+        );
     }
 
     pub(super) fn deregister(&self, instance: Instance) {
         self.expect(instance, false);
         self.put(instance.owner, &format!("service/deregister/{}", instance.port), "");
+        self.machines[instance.owner].stop_server(instance.port);
     }
 
     pub(super) fn update_check(&self, instance: Instance, is_healthy: bool, output_len: usize) {
-        let body = json!({"Status": status(is_healthy), "Output": noise(output_len)});
+        let (path, body) = check_update(instance, is_healthy, output_len);
         self.expect(instance, is_healthy);
-        self.put(instance.owner, &format!("check/update/service:{}", instance.port), &body.to_string());
+        self.put(instance.owner, &path, &body);
     }
 
     pub(super) fn set_maintenance(&self, instance: Instance, is_on: bool) {
@@ -132,31 +151,52 @@ impl Site {
 
     pub(super) fn start_clients(&self, host: usize, service: &'static str, lookups: &[Lookup]) {
         for &lookup in lookups {
-            let (client, ip) = (Client { host, lookup, service }, self.agents[host].server.host.ip);
-            self.ledger.lock().unwrap().answers.insert(client, Vec::new());
-            self.clients.as_ref().unwrap().spawn(run_client(client, ip, Arc::clone(&self.ledger)));
+            let client = Client { host, lookup, service };
+            let samples = Samples { since: self.start.elapsed(), list: Vec::new() };
+            self.ledger.lock().unwrap().clients.insert(client, samples);
+            let task = self.machines[host].spawn(Arc::clone(&self.clients[host]).run(client));
+            self.running.lock().unwrap().push(task);
         }
     }
 
-    /// Stops the clients, prints the results, and returns whether all answers were right and in time.
-    pub(super) fn finish(&mut self) -> bool {
+    /// Stops the clients, prints the results, and returns whether all answers were right and came within [`DEADLINE`].
+    pub(super) fn finish(&self) -> bool {
         let end = Instant::now() + SETTLE_MAX;
-        while !self.ledger.lock().unwrap().is_settled() && Instant::now() < end {
-            thread::sleep(PAUSE);
+        let is_settled = || self.ledger.lock().unwrap().is_settled(&self.truth.lock().unwrap().expected);
+        while !is_settled() && Instant::now() < end {
+            thread::sleep(PACE.pause);
         }
-        self.clients = None;
-        let has_passed = self.ledger.lock().unwrap().report(self.title, self.start);
+        let findings = self.report();
+        let has_passed = !findings.counts.has_errors() && findings.slowest.values().all(|it| *it <= DEADLINE);
         if !has_passed {
             self.save_logs();
         }
         has_passed
     }
 
-    fn save_logs(&self) {
+    /// Stops the clients, and prints what the ledger finds.
+    pub(super) fn report(&self) -> Findings {
+        self.running.lock().unwrap().drain(..).for_each(|task| task.abort());
+        let end = self.start.elapsed();
+        until("the last samples have been checked", || {
+            self.clients.iter().all(|it| Arc::strong_count(it) == 1)
+        });
+        let findings = self.ledger.lock().unwrap().compare(&self.truth.lock().unwrap().expected, end);
+        println!("{}: {:?}", self.title, findings.counts);
+        let slowest: Vec<String> =
+            findings.slowest.iter().map(|(cause, it)| format!("{cause}: {it:.1?}")).collect();
+        println!("  Slowest: {}", slowest.join("; "));
+        findings.errors().take(SHOWN).for_each(|line| println!("  {line}"));
+        self.journal.lock().unwrap().extend(findings.errors());
+        findings
+    }
+
+    pub(super) fn save_logs(&self) {
         let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("lookups-{}.log", self.title));
-        let logs: Vec<String> = self.agents.iter().map(|agent| agent.server.output()).collect();
+        let mut logs = self.journal.lock().unwrap().clone();
+        logs.extend(self.machines.iter().map(|machine| machine.agent.output()));
         fs::write(&file, logs.join("\n")).unwrap();
-        println!("  The agents' logs are in {}", file.display());
+        println!("  The steps and the agents' logs are in {}", file.display());
     }
 }
 
@@ -177,43 +217,25 @@ const fn status(is_healthy: bool) -> &'static str {
     if is_healthy { "passing" } else { "critical" }
 }
 
-/// A registration with a TTL check, and with tags as long as Traefik's.
-pub(super) fn definition(instance: Instance, tags: usize, is_healthy: bool) -> String {
+pub(super) fn ttl_check(ttl: &str, is_healthy: bool) -> Value {
+    json!({"ttl": ttl, "status": status(is_healthy)})
+}
+
+/// A registration with tags as long as Traefik's.
+pub(super) fn definition(instance: Instance, tags: usize, check: &Value) -> String {
     let Instance { service, port, .. } = instance;
     let tags: Vec<String> = repeat_with(|| noise(60)).take(tags).collect();
-    let check = json!({"ttl": "1h", "status": status(is_healthy)});
     json!({"name": service, "id": port.to_string(), "port": port, "tags": tags, "check": check}).to_string()
+}
+
+/// The path below `/v1/agent/`, and the body, of a request that updates an instance's TTL check.
+pub(super) fn check_update(instance: Instance, is_healthy: bool, output_len: usize) -> (String, String) {
+    let body = json!({"Status": status(is_healthy), "Output": noise(output_len)});
+    (format!("check/update/service:{}", instance.port), body.to_string())
 }
 
 /// The instances in a response from `/v1/health/service`.
 pub(super) fn ports(response: &Response) -> BTreeSet<Port> {
     let port = |entry: &Value| Port::try_from(entry["Service"]["Port"].as_u64().unwrap()).unwrap();
     response.json().as_array().unwrap().iter().map(port).collect()
-}
-
-async fn run_client(client: Client, ip: Ipv4Addr, ledger: Arc<Mutex<Ledger>>) {
-    let (is_blocking, mut blocking) = (client.lookup == Lookup::BlockingQuery, String::new());
-    loop {
-        let offered = if client.lookup == Lookup::Dns {
-            timeout(TIMEOUT, resolve(ip, client.service)).await.ok().flatten()
-        } else {
-            let path = format!("/v1/health/service/{}?passing{blocking}", client.service);
-            let response = attempt((ip, 8500).into(), "GET", &path, "", TIMEOUT).await;
-            let response = response.ok().filter(|it| it.status == 200);
-            if is_blocking && let Some(response) = &response {
-                blocking = format!("&wait=10s&index={}", response.headers["x-consul-index"]);
-            }
-            response.as_ref().map(ports)
-        };
-        let (received, pauses) = (Instant::now(), !is_blocking || offered.is_none());
-        match offered {
-            Some(offered) => {
-                ledger.lock().unwrap().answers.entry(client).or_default().push(Answer { received, offered })
-            }
-            None => ledger.lock().unwrap().failures.push(client),
-        }
-        if pauses {
-            sleep(PAUSE).await;
-        }
-    }
 }
