@@ -20,6 +20,11 @@ use crate::transport::streams::Streams;
 use crate::wire::limits::{COMPOUND_PART_OVERHEAD, CRC_OVERHEAD};
 use crate::wire::member::CRC_SINCE;
 
+/// The default packet size. An operator who sets a larger one knows that the network carries it.
+const USUAL_PACKET: usize = 1400;
+/// The payload of a UDP packet on a path with IPv6's minimum MTU of 1,280 bytes, which many tunnels have too.
+const NARROW_PACKET: usize = 1232;
+
 /// This node's connection to the network.
 #[derive(Clone, Debug)]
 pub(crate) struct Transport {
@@ -48,6 +53,13 @@ impl Transport {
     /// Bytes of the largest message that can be gossiped.
     pub(crate) fn message_max(&self, cx: &Context) -> usize {
         self.room(cx, CRC_OVERHEAD) - COMPOUND_PART_OVERHEAD
+    }
+
+    /// Bytes of the largest message that also passes a tunnel with a small MTU.
+    pub(crate) fn narrow_message_max(&self, cx: &Context) -> usize {
+        let size = cx.config.packet.size;
+        let excess = if size > USUAL_PACKET { 0 } else { size.saturating_sub(NARROW_PACKET) };
+        self.message_max(cx).saturating_sub(excess)
     }
 
     /// Sends the assembled packet with a checksum: a flipped bit would create a new update, which all members would

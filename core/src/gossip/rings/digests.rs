@@ -28,6 +28,14 @@ const IDS_MAX: usize = 160;
 const PIGGYBACK_MAX: usize = 64;
 /// Fixed bytes of the `given` and `ages` messages.
 const GIVEN_OVERHEAD: usize = 2 * (COMPOUND_PART_OVERHEAD + 3);
+/// Bytes that a requested update costs in a packet, in addition to its own.
+const REPAIR_OVERHEAD: usize = ID_LEN + UPDATE_OVERHEAD;
+
+/// Bytes of the largest update that a member behind a narrow path can request.
+pub(crate) fn narrow_update_max(cx: &Context, transport: &Transport) -> usize {
+    (transport.narrow_message_max(cx) + COMPOUND_PART_OVERHEAD)
+        .saturating_sub(GIVEN_OVERHEAD + REPAIR_OVERHEAD)
+}
 
 impl Gossip {
     /// Appends a digest of these classes to a ping or an ack that has `free` bytes left.
@@ -112,10 +120,14 @@ impl Gossip {
             let age = entry.map_or_else(Age::default, |entry| entry.age(cx.now));
             (id, age, entry.map_or_else(Bytes::new, |entry| entry.bytes.clone()))
         };
-        let given: Vec<(Id, Age, Bytes)> = ids.filter(|id| state.store.has(*id)).map(update).collect();
+        let mut given: Vec<(Id, Age, Bytes)> = ids.filter(|id| state.store.has(*id)).map(update).collect();
         let room = transport.room(cx, CRC_OVERHEAD) - GIVEN_OVERHEAD;
-        let size = |(_, _, bytes): &(Id, Age, Bytes)| ID_LEN + UPDATE_OVERHEAD + bytes.len();
-        for given in packed(&given, room, size).take(PACKETS_MAX) {
+        let size = |(_, _, bytes): &(Id, Age, Bytes)| REPAIR_OVERHEAD + bytes.len();
+        // The first copies may have been lost because their packets were too large for the path. Updates that are too
+        // large by themselves go last, so that they cannot keep the others out of every response.
+        let narrow_room = narrow_update_max(cx, transport) + REPAIR_OVERHEAD;
+        given.sort_by_key(|it| size(it) > narrow_room);
+        for given in packed(&given, narrow_room, size).take(PACKETS_MAX) {
             // The largest messages leave no room for their age and ID. Their arrival settles the request anyway.
             let has_room = size(&given[0]) <= room;
             let updates = || given.iter().filter(|(_, _, bytes)| !bytes.is_empty());
@@ -171,9 +183,9 @@ fn send_digest(
     }
 }
 
-/// IDs that fit a packet.
+/// IDs that fit a packet, also on a narrow path.
 fn ids_max(cx: &Context, members: &Members, transport: &Transport) -> usize {
-    let room = transport.message_max(cx).saturating_sub(digest::overhead(&members.local.name));
+    let room = transport.narrow_message_max(cx).saturating_sub(digest::overhead(&members.local.name));
     (room / ID_LEN).clamp(1, IDS_MAX)
 }
 

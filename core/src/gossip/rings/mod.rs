@@ -34,6 +34,7 @@ use crate::gossip::random::{Class, Waiter};
 use crate::interface::time::Time;
 use crate::interface::trace::Cause;
 
+pub(crate) use self::digests::narrow_update_max;
 pub(crate) use self::missing::MISSING_MAX;
 pub(crate) use self::recent::{Id, MemberIds, STORED_MAX, id_of_message};
 pub(crate) use self::schedule::Priority;

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::{GossipUpdate, Id, Priority};
+use super::{GossipUpdate, Id, Priority, narrow_update_max};
 use crate::collections::trie::Record as _;
 use crate::context::Context;
 use crate::gossip::Gossip;
@@ -110,7 +110,7 @@ impl Gossip {
     }
 }
 
-/// Maximum size of a batch.
+/// Maximum size of a batch. A member cannot request a part of it, so it must pass a narrow path as a whole.
 pub(crate) fn batch_max(cx: &Context, members: &Members, transport: &Transport) -> usize {
-    transport.message_max(cx).saturating_sub(BATCH_OVERHEAD + members.local.name.len())
+    narrow_update_max(cx, transport).saturating_sub(BATCH_OVERHEAD + members.local.name.len())
 }

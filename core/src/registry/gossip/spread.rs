@@ -14,7 +14,7 @@ use crate::cluster::Cluster;
 use crate::collections::trie::Record as _;
 use crate::context::Context;
 use crate::gossip::broadcast::ChangeSource;
-use crate::gossip::rings::id_of_message;
+use crate::gossip::rings::{id_of_message, narrow_update_max};
 use crate::interface::error::Refusal;
 use crate::interface::event::Event;
 use crate::interface::input::StreamId;
@@ -114,9 +114,9 @@ impl Registry {
         }
         let (max, topic) = (cluster.transport.message_max(cx), update.key().topic(self.table.seed()));
         let bytes = cluster.transport.packets.encode(|out| messages::encode_update(update, out));
-        if bytes.len() > max
-            && let Some(preview) = status::preview(self.table.seed(), update)
-        {
+        // Health must not depend on a packet that a tunnel drops, or on a fetch.
+        let is_large = bytes.len() > narrow_update_max(cx, &cluster.transport);
+        if is_large && let Some(preview) = status::preview(self.table.seed(), update) {
             self.broadcast(cx, cluster, &preview, first);
         }
         // A notice names the member that sends it; the update is the same.
@@ -132,7 +132,7 @@ impl Registry {
                 && cluster.gossip.spread_change(cx, &cluster.members, topic, id, bytes, source) == 0
         };
         let mut is_spread = true;
-        if bytes.len() <= max {
+        if !is_large {
             is_spread = spread(topic, id, bytes);
         } else {
             if let Update::Put(record) = update
@@ -141,12 +141,14 @@ impl Registry {
                 let status = cluster.transport.packets.encode(|out| messages::encode_status(record, out));
                 is_spread = spread(topic, id_of_message(&status), status);
             }
-            if !self.table.lacks_output(update.key()) {
+            // The record or its notice has its own topic, so that it does not replace the status in the queue.
+            if bytes.len() <= max {
+                is_spread &= spread(!topic, id, bytes);
+            } else if !self.table.lacks_output(update.key()) {
                 let notice = cluster
                     .transport
                     .packets
                     .encode(|out| messages::encode_notice(&self.own.me, update, bytes.len(), out));
-                // It has its own topic, so that it does not replace the status in the queue.
                 is_spread &= spread(!topic, id, notice);
             }
         }

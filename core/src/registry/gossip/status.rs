@@ -1,4 +1,4 @@
-//! Lets a status change travel in a datagram when its record does not fit in one.
+//! Lets a status change travel in a datagram when its record may be too large for the path.
 //!
 //! Receivers have the previous version, which usually differs only in its stamp, and for a check in its status and output.
 //! They rebuild the new version from those, and verify it with a hash.
