@@ -2,14 +2,17 @@
 
 mod capacity;
 mod dropped;
+mod expired;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use core::cell::LazyCell;
 use core::cmp::Ordering;
 
 use self::capacity::Pressure;
 use self::dropped::Dropped;
 pub(crate) use self::dropped::Originals;
+use self::expired::ExpiredDeletions;
 use super::node::NodeInfo;
 use super::precedence::{CurrentEntry, precedence};
 use super::properties::{self, PropertyIndex};
@@ -56,6 +59,7 @@ pub(crate) struct Table {
     tombstones: BTreeMap<(u64, Key), Tombstone>,
     /// The keys of `tombstones` in the order in which they expire.
     expiring: BTreeSet<(Time, Key)>,
+    expired: ExpiredDeletions,
     /// Memory that `records` take.
     bytes: usize,
     dropped: Dropped,
@@ -100,6 +104,7 @@ impl Table {
             bytes: 0,
             tombstones: BTreeMap::new(),
             expiring: BTreeSet::new(),
+            expired: ExpiredDeletions::default(),
             dropped: Dropped::new(seed),
             pressure: Pressure::default(),
             local: None,
@@ -280,7 +285,10 @@ impl Table {
 
     /// Merges an update from another member. Its tombstone, if it is a deletion, is kept until `until`.
     pub(crate) fn merge(&mut self, update: Update, until: Time) -> MergeResult {
-        self.take_in(update, until, Self::put_if_room)
+        match self.expired_deletion_of(&update) {
+            Some(deletion) => MergeResult::Stale(deletion),
+            None => self.take_in(update, until, Self::put_if_room),
+        }
     }
 
     /// As [`merge`](Self::merge), for this node's own writes. There is always room for them, whatever others
@@ -449,17 +457,23 @@ impl Table {
         }
     }
 
-    fn drop_oldest_tombstone(&mut self) {
-        if let Some((_, key)) = self.expiring.pop_first() {
-            let tombstone = self.tombstones.remove(&(key.hash(self.seed), key));
-            debug_assert!(tombstone.is_some(), "both collections change together");
-        }
+    /// Returns the owner and the stamp of the deletion.
+    fn drop_oldest_tombstone(&mut self) -> Option<(Text, Stamp)> {
+        let (_, key) = self.expiring.pop_first()?;
+        let owner = key.owner.clone();
+        let tombstone = self.tombstones.remove(&(key.hash(self.seed), key));
+        debug_assert!(tombstone.is_some(), "both collections change together");
+        Some((owner, tombstone?.stamp))
     }
 
-    /// Forgets tombstones whose time is over.
-    pub(crate) fn expire(&mut self, now: Time) {
+    /// Forgets tombstones whose time is over. `is_complete` says whether this table has had the time and the means to get
+    /// all records that are older than those tombstones.
+    pub(crate) fn expire(&mut self, now: Time, is_complete: impl FnOnce() -> bool) {
+        let is_complete = LazyCell::new(is_complete);
         while self.expiring.first().is_some_and(|(until, _)| *until <= now) {
-            self.drop_oldest_tombstone();
+            if let Some((owner, stamp)) = self.drop_oldest_tombstone().filter(|_| *is_complete) {
+                self.expired.insert(owner, stamp);
+            }
         }
     }
 
@@ -473,6 +487,7 @@ impl Table {
         let deleted = deleted.take_while(|(position, _)| *position <= start | u64::from(u32::MAX));
         let deleted: Vec<(u64, Key)> = deleted.filter(|(_, key)| *key.owner == *owner).cloned().collect();
         deleted.iter().for_each(|(position, key)| self.remove_tombstone(*position, key));
+        self.expired.remove(owner);
         self.forget_dropped(owner);
         self.restore_owner(owner);
     }

@@ -13,7 +13,7 @@ use crate::registry::table::MergeResult;
 impl Registry {
     /// Merges an update that another member sent.
     pub(crate) fn merge(&mut self, cx: &mut Context, update: Update) -> MergeResult {
-        self.table.expire(cx.now);
+        self.expire_tombstones(cx);
         // A forged generation at the end of the range would make all later writes of that owner look old.
         if !cx.witness(&mut self.generations, LamportTime(update.stamp().generation)) {
             return MergeResult::Known;
@@ -56,6 +56,17 @@ impl Registry {
             self.table.take_out(update.key());
         }
         self.table.merge(update, cx.now + retention)
+    }
+
+    fn expire_tombstones(&mut self, cx: &Context) {
+        let Registry { table, sync, fallback, awaited, .. } = self;
+        table.expire(cx.now, || {
+            // Within two intervals, a comparison has repaired what gossip missed.
+            let had_time =
+                cx.config.push_pull.interval.is_some_and(|it| cx.config.registry.tombstone_for / 2 >= it);
+            let is_stale = fallback.stale_since().or(awaited.since()).is_some();
+            had_time && sync.compared && !is_stale && !bug!(cx, ForgetsDeletions)
+        });
     }
 
     /// Releases an external node that has become a member.

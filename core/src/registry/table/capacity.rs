@@ -56,6 +56,7 @@ impl Table {
         if self.has_room(old.as_ref(), &record) {
             return self.put(record, old, None);
         }
+        self.expired.disable();
         self.pressure.peak =
             (self.pressure.peak.0.max(self.records.len()), self.pressure.peak.1.max(self.bytes));
         let is_present = !self.absent.contains_key(&key.owner);
