@@ -127,6 +127,10 @@ pub struct Probe {
     pub indirect_checks: usize,
     /// Whether to also ping over TCP when the UDP ack is late, default on (the inverse of DisableTcpPings).
     pub stream_fallback: bool,
+    /// Whether to take this node's service instances out of lookups while it can connect to other members, but none of
+    /// them can reach its advertised address, default on. The node then publishes the critical node check
+    /// `_node_unreachable`. Turn this off on a host that blocks all incoming gossip on purpose.
+    pub check_reachability: bool,
     /// Whether members that ping a target on this node's behalf should send back a nack (negative ack) if the target
     /// does not respond, default on. If not even the nacks arrive, this node assumes that the problem is local and
     /// [slows its probing](Awareness).

@@ -37,6 +37,7 @@ impl Config {
                 timeout: ms(500),
                 indirect_checks: 3,
                 stream_fallback: true,
+                check_reachability: true,
                 nacks: true,
                 nack_percent: 80,
             },

@@ -89,6 +89,14 @@ pub(crate) enum Key {
     AddressChanged(Arc<str>),
     /// The old address of a contested name is pinged again, or has not answered.
     AddressConflict(Arc<str>),
+    /// A member whose return or departure is in question is pinged again, or has not responded.
+    Verification(Arc<str>),
+    /// A node that was away asks a peer for its state.
+    CatchUp,
+    /// Another sign of an absence may start a catch-up; keyed by whether the absence was long.
+    CatchUpPause(bool),
+    /// A node that nothing reaches starts its next push/pull.
+    CallOut,
     /// An indirect probe for another member times out; keyed by our sequence number.
     Forward(u32),
     /// The TTL of a property is over; keyed by its member and key.

@@ -56,13 +56,20 @@ impl Node {
             Ok(message) => message,
             Err(refusal) => return self.cx.refuse(from, refusal),
         };
-        let Node { cx, cluster, swim, serf, .. } = self;
+        let Node { cx, cluster, swim, serf, registry, .. } = self;
         match message {
             Message::Ping(ping) => {
+                // If hosts advertise the same address, each receives its own pings to the others.
+                if let Some(registry) =
+                    registry.as_mut().filter(|_| *ping.node == *cluster.members.local.name)
+                {
+                    registry.on_reached(cx.now);
+                }
                 swim.on_ping(cx, cluster, from, &ping, serf.ack_payload().as_slice().as_flattened())
             }
             Message::IndirectPing(request) => swim.on_indirect_ping(cx, cluster, from, &request),
             Message::Ack(ack) => {
+                registry.iter_mut().for_each(|it| it.on_reached(cx.now));
                 if let Some(trip) = swim.on_ack(cx, cluster, from, ack.seq) {
                     serf.on_round_trip(cx, from, &trip, ack.payload);
                 }

@@ -18,6 +18,7 @@ use crate::interface::output::StreamAction;
 use crate::interface::trace::Cause;
 use crate::node::Node;
 use crate::requests::is_request;
+use crate::swim::claims::own_failures::stream_ack_payload;
 use crate::swim::joining::reconnect::is_own_cluster;
 use crate::transport::streams::Purpose;
 use crate::wire::frame::{self, Frame, Side, StreamMessage, StreamRefusal};
@@ -92,7 +93,7 @@ impl Node {
             Purpose::Sync => self.send_state(id, false, Side::Dialled, None),
             Purpose::Return => {
                 let departed = self.swim.come_back(&mut self.cluster.members);
-                let message = self.own_state(false, departed.as_ref(), &[]);
+                let message = self.own_state(id, false, departed.as_ref(), &[]);
                 self.send_message(id, &message, Side::Dialled);
             }
             Purpose::Join { .. } | Purpose::Reconnect => self.send_state(id, true, Side::Dialled, None),
@@ -236,7 +237,12 @@ impl Node {
             }
             (Purpose::Registry, StreamMessage::Registry(message)) => {
                 let Node { cx, cluster, swim, registry, .. } = self;
-                registry.iter_mut().for_each(|it| it.on_frame(cx, cluster, swim, id, message));
+                if let Some(registry) = registry {
+                    if !id.is_accepted() {
+                        registry.on_called(cx);
+                    }
+                    registry.on_frame(cx, cluster, swim, id, message);
+                }
             }
             (Purpose::Request, StreamMessage::Registry(message)) => {
                 let Node { cx, cluster, requests, .. } = self;
@@ -246,7 +252,9 @@ impl Node {
             }
             (Purpose::Ping { seq, .. }, StreamMessage::Ack(ack)) => {
                 if ack.seq == seq {
-                    self.swim.on_stream_ack(&mut self.cx, &mut self.cluster.transport, seq);
+                    self.registry.iter_mut().for_each(|it| it.on_called(&mut self.cx));
+                    self.swim.on_stream_ack(&mut self.cx, &mut self.cluster, seq);
+                    self.swim.on_stream_ack_payload(&mut self.cx, &mut self.cluster, ack.payload);
                 }
                 self.cluster.transport.drop_stream(&mut self.cx, id);
             }
@@ -292,8 +300,11 @@ impl Node {
             let refusal = self.cluster.members.not_this_node(ping.node);
             return self.refuse_stream(id, StreamRefusal { refusal, reply: false });
         }
-        let mut message = Vec::new();
-        Ack { seq: ping.seq, payload: &[] }.encode(&mut message);
+        self.registry.iter_mut().for_each(|it| it.on_reached(self.cx.now));
+        self.swim.on_stream_ping(&mut self.cx, &mut self.cluster, ping.source.node);
+        let (payload, mut message) =
+            (stream_ack_payload(&self.cx, &self.cluster.members, ping.source.node), Vec::new());
+        Ack { seq: ping.seq, payload: &payload }.encode(&mut message);
         self.send_message(id, &message, Side::Accepted);
         self.cluster.transport.drop_stream(&mut self.cx, id);
     }

@@ -341,6 +341,7 @@ impl Node {
         if late > self.cx.config.probe.timeout {
             self.cluster.transport.stall.on_awake(self.cx.now);
             self.cx.trouble_log.stalled(self.cx.now, late);
+            self.swim.on_pause(&mut self.cx, &self.cluster.members, late);
         }
     }
 
@@ -406,10 +407,17 @@ impl Node {
             Key::Suspicion(name) => swim.on_suspicion_due(cx, cluster, &name),
             Key::Forget(name) => on_forget(cx, &mut cluster.members, &name),
             // These timers only matter while they are set.
-            Key::AddressChanged(_) | Key::Restart(_) | Key::Young | Key::UnknownPing => {}
+            Key::AddressChanged(_)
+            | Key::Restart(_)
+            | Key::Young
+            | Key::UnknownPing
+            | Key::CatchUpPause(_) => {}
             Key::FirstJoin => self.release_held_commands(),
             Key::NextRejoin => swim.end_first_attempt_if_idle(cx),
             Key::AddressConflict(name) => swim.on_address_conflict_due(cx, cluster, &name),
+            Key::Verification(name) => swim.on_verification_due(cx, cluster, &name),
+            Key::CatchUp => swim.on_catch_up_due(cx, cluster),
+            Key::CallOut => self.call_out(),
             Key::Forward(seq) => swim.on_forward_over(cx, cluster, seq),
             Key::Stream(id) => swim.on_stream_over(cx, cluster, id),
             Key::KeepAlive(id) => {

@@ -1,10 +1,12 @@
-//! Read access to a node's registry.
+//! Read access to a node's registry, and the work that the registry needs from SWIM.
 
 use crate::node::Node;
+use crate::registry::anti_entropy::reachability::CallOut;
 use crate::registry::command::RegistryCommand;
 use crate::registry::record::Kind;
 use crate::registry::service::Text;
 use crate::registry::{CatalogStatus, OwnCheck, RegistryView};
+use crate::swim::joining::push_pull::start_push_pull;
 
 impl Node {
     /// Returns an immutable snapshot of the service registry: the nodes, service instances and health checks that this
@@ -96,5 +98,15 @@ impl Node {
     #[must_use]
     pub fn is_synced(&self) -> bool {
         self.registry.as_ref().is_none_or(|registry| registry.is_synced())
+    }
+
+    /// Keeps this node a member while nothing reaches it.
+    pub(super) fn call_out(&mut self) {
+        let Node { cx, cluster, swim, registry, .. } = self;
+        let Some(call) = registry.as_mut().and_then(|it| it.next_call_out(cx, &cluster.members)) else { return };
+        if call == CallOut::Refute {
+            swim.raise_incarnation(cx, cluster);
+        }
+        start_push_pull(cx, &cluster.members, &mut cluster.transport);
     }
 }

@@ -182,16 +182,16 @@ impl SentState {
     }
 
     /// The records that can affect a node with this view, in the state's order: those that differ, those of members
-    /// that left, those of its suspects, which may be confirmations, and one that both know, which shows that they are in
+    /// that left, those of the `named` members, such as its suspects, and one that both know, which shows that they are in
     /// the same cluster.
     pub(crate) fn relevant_members<'a>(
         &self,
         view: &View,
-        suspects: impl Iterator<Item = &'a str>,
+        named: impl Iterator<Item = &'a str>,
     ) -> Vec<Member> {
         let mut relevant = self.left.clone();
         view.all().diff(&self.view, |_, theirs| relevant.extend(theirs.cloned()));
-        relevant.extend(suspects.filter_map(|name| self.view.get(view.hash_of(name), name)).cloned());
+        relevant.extend(named.filter_map(|name| self.view.get(view.hash_of(name), name)).cloned());
         let is_common = |theirs: &&Member| {
             theirs.state != State::Forgotten
                 && view.find(theirs.name()).is_some_and(|ours| ours.addr() == theirs.addr())

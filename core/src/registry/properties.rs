@@ -72,11 +72,11 @@ impl Key {
         self.is_property() && *self.id == *VERSION_PROPERTY
     }
 
-    /// Whether the record is a property that describes the running process, and so is never stored.
+    /// Whether the record describes the running process, and so is never stored.
     #[doc(hidden)]
     #[must_use]
     pub fn is_transient(&self) -> bool {
-        self.is_property() && TRANSIENT.contains(&&*self.id)
+        self.is_property() && TRANSIENT.contains(&&*self.id) || self.is_reachability_check()
     }
 }
 

@@ -4,18 +4,22 @@
 
 use alloc::string::ToString;
 
+use super::anti_entropy::reachability::NODE_UNREACHABLE;
 use super::command::{Erased, RegistryCommand, RegistryError};
 use super::properties;
 use super::remote_write::subject;
 use super::service::{Service, Text};
 
-/// Refuses a command that touches a reserved instance, or the node that [properties] are about.
+/// Refuses a command that touches a reserved instance or check, or the node that [properties] are about.
 ///
 /// # Errors
 /// [`RegistryError::Reserved`]: it is about something that is announced.
 pub(super) fn check(reserved: &[Text], command: &RegistryCommand) -> Result<(), RegistryError> {
     if subject(command).is_some_and(|node| **node == *properties::NODE) {
         return Err(RegistryError::Reserved(properties::NODE.into()));
+    }
+    if defines_check(command, NODE_UNREACHABLE) {
+        return Err(RegistryError::Reserved(NODE_UNREACHABLE.into()));
     }
     let is = |id: &str| reserved.iter().find(|name| name.eq_ignore_ascii_case(id));
     let of = |id: &str, service: &Service| is(id).or_else(|| is(&service.name));
@@ -34,4 +38,13 @@ pub(super) fn check(reserved: &[Text], command: &RegistryCommand) -> Result<(), 
         _ => None,
     };
     found.map_or(Ok(()), |name| Err(RegistryError::Reserved(name.to_string())))
+}
+
+fn defines_check(command: &RegistryCommand, id: &str) -> bool {
+    match command {
+        RegistryCommand::Register { checks, .. } => checks.iter().any(|spec| *spec.id == *id),
+        RegistryCommand::RegisterCheck(spec) => *spec.id == *id,
+        RegistryCommand::Write(write) => write.checks.iter().any(|(check, _)| **check == *id),
+        _ => false,
+    }
 }

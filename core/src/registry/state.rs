@@ -8,6 +8,7 @@ use core::net::SocketAddr;
 
 use super::anti_entropy::fallback::Fallback;
 use super::anti_entropy::handover::Handover;
+use super::anti_entropy::reachability::Reachability;
 use super::check::Health;
 use super::command::{RegistryCommand, RegistryError};
 use super::encoding::RECORD_MAX;
@@ -55,6 +56,7 @@ pub(crate) struct Registry {
     pub(super) fetches: Fetches,
     pub(super) awaited: Awaited,
     pub(super) fallback: Fallback,
+    pub(super) reachability: Reachability,
     pub(super) batches: Batches,
     pub(super) sync: Sync,
     pub(super) remote: RemoteWrites,
@@ -125,6 +127,7 @@ impl Registry {
             fetches: Fetches::default(),
             awaited: Awaited::default(),
             fallback: Fallback::default(),
+            reachability: Reachability::new(cx.now),
             batches: Batches::default(),
             sync: Sync::default(),
             remote: RemoteWrites::default(),

@@ -37,6 +37,7 @@ use crate::members::table::{Members, ProbeOrder};
 use crate::members::tags::Tags;
 use crate::swim::claims::address_conflict::{AddressConflicts, Claim};
 use crate::swim::claims::own_failures::OwnFailures;
+use crate::swim::claims::verification::Verifications;
 use crate::swim::detection::awareness::Awareness;
 use crate::swim::detection::diagnostic_probe::DiagnosticProbe;
 use crate::swim::detection::firewall::Firewalls;
@@ -62,6 +63,7 @@ pub(crate) struct Swim {
     walk: ProbeOrder,
     joins: Joins,
     conflicts: AddressConflicts,
+    verifications: Option<Box<Verifications>>,
     /// The latest claim to this node's name from another address.
     rival: Option<Box<Claim>>,
     /// The current packet contained this node's own alive claim.
@@ -99,6 +101,7 @@ impl Swim {
             walk: ProbeOrder::default(),
             joins: Joins::default(),
             conflicts: AddressConflicts::default(),
+            verifications: None,
             rival: None,
             own_claim_received: false,
             search: None,
@@ -178,6 +181,12 @@ impl Swim {
         cx.notices.push(Notice::Updated(cluster.members.local.name.clone()));
     }
 
+    /// Gossips that this node is alive, in a claim that overrides all accusations so far.
+    pub(crate) fn raise_incarnation(&mut self, cx: &mut Context, cluster: &mut Cluster) {
+        self.incarnation = self.incarnation.saturating_add(1);
+        self.assert_self(cx, cluster, None);
+    }
+
     /// Marks this node as left, and gossips that.
     pub(crate) fn leave(&mut self, cx: &mut Context, cluster: &mut Cluster, waiter: Option<Waiter>) {
         cluster.members.local.mark_leaving();
@@ -191,6 +200,7 @@ impl Swim {
         self.firewalls.release_memory(now);
         self.joins.release_memory();
         self.conflicts.release_memory();
+        self.verifications.take_if(|it| it.is_idle());
         self.suspicions.release_memory();
     }
 }

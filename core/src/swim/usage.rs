@@ -14,7 +14,7 @@ use crate::swim::detection::probe_state::FORWARDS_MAX;
 use crate::swim::joining::join_table::JOINS_MAX;
 
 impl Swim {
-    pub(crate) fn holdings(&self, cluster: &Cluster, config: &Config) -> [ResourceUsage; 20] {
+    pub(crate) fn holdings(&self, cluster: &Cluster, config: &Config) -> [ResourceUsage; 21] {
         let members = config.members.max;
         let queue = match config.queues.depth_min {
             0 => config.queues.depth_max,
@@ -28,6 +28,11 @@ impl Swim {
             ResourceUsage::new("members", cluster.members.len(), members),
             ResourceUsage::new("departed members", cluster.members.all_departed().len(), members),
             ResourceUsage::new("suspicions", self.suspicions.len(), members),
+            ResourceUsage::new(
+                "members to verify",
+                self.verifications.as_ref().map_or(0, |it| it.len()),
+                members,
+            ),
             ResourceUsage::new("suspects to confirm", self.probing.suspects.len(), QUEUED_MAX),
             ResourceUsage::new("firewalled members", self.firewalls.members().len(), FIREWALLED_MAX),
             ResourceUsage::new("member queue", cluster.gossip.waiting(Class::Member), members),

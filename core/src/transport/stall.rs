@@ -9,14 +9,20 @@ use crate::context::timers::Tick;
 use crate::interface::time::Time;
 
 /// Work that waits for the socket.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(crate) struct Stall {
     stalled: bool,
-    /// When the last stall ended; `None`: there was none.
-    resumed_at: Option<Time>,
+    /// When the last stall ended, or [`Time::MAX`] if there was none. An `Option` would add 8 bytes to every node.
+    resumed_at: Time,
     held: SmallVec<[Tick; 4]>,
     /// The sequence number of the last ack that this node has read, even if the ack came too late for its probe.
     last_ack: u32,
+}
+
+impl Default for Stall {
+    fn default() -> Self {
+        Stall { stalled: false, resumed_at: Time::MAX, held: SmallVec::new(), last_ack: 0 }
+    }
 }
 
 impl Stall {
@@ -37,7 +43,7 @@ impl Stall {
 
     /// The process was paused, or its socket blocked, until now.
     pub(crate) const fn on_awake(&mut self, now: Time) {
-        self.resumed_at = Some(now);
+        self.resumed_at = now;
     }
 
     /// When this node will have read what arrived during the stall; `None`: it has.
@@ -47,8 +53,8 @@ impl Stall {
     }
 
     /// The last moment at which this node could not receive; `None`: there was none.
-    pub(crate) const fn last_stalled(&self, now: Time) -> Option<Time> {
-        if self.stalled { Some(now) } else { self.resumed_at }
+    pub(crate) fn last_stalled(&self, now: Time) -> Option<Time> {
+        if self.stalled { Some(now) } else { Some(self.resumed_at).filter(|at| *at != Time::MAX) }
     }
 
     pub(crate) const fn on_ack(&mut self, seq: u32) {

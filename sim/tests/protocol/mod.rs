@@ -28,6 +28,7 @@ mod leave;
 pub(crate) mod lifecycle;
 mod names;
 mod order;
+mod outdated;
 mod owners;
 mod partition;
 mod properties;
@@ -41,6 +42,7 @@ mod scale;
 mod security;
 mod seeds;
 mod stalls;
+mod unreachable;
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -5,6 +5,7 @@ use core::net::SocketAddr;
 
 use bytes::Bytes;
 
+use crate::cluster::Cluster;
 use crate::interface::error::{Malformed, Refusal};
 use crate::interface::input::StreamId;
 use crate::interface::output::StreamAction;
@@ -14,9 +15,10 @@ use crate::node::state_cache::{CacheKey, Counts, SentState};
 use crate::registry::anti_entropy::sync::{PeerDigests, plan_sync};
 use crate::serf::departures::{departed_digest, shares_departures};
 use crate::swim::claims::admission::datacenter_refusal;
+use crate::swim::claims::verification::may_list_reaped_members;
 use crate::swim::joining::first_attempt::shorten_first_attempt;
-use crate::swim::joining::push_pull::{exchange_after_join, start_push_pull, state_nodes, verify_versions};
-use crate::swim::joining::reconnect::{is_for_predecessor, is_own_cluster};
+use crate::swim::joining::push_pull::{exchange_after_join, start_push_pull, verify_versions};
+use crate::swim::joining::reconnect::{is_established, is_for_predecessor, is_own_cluster};
 use crate::transport::streams::{JoinId, Purpose};
 use crate::wire::frame::{self, PushPull, Side, StreamRefusal};
 use crate::wire::message::PushNode;
@@ -33,10 +35,11 @@ impl Node {
     pub(super) fn send_state(&mut self, id: StreamId, join: bool, side: Side, theirs: Option<Digests>) {
         let extension = self.extension(theirs);
         // Each encrypted state is unique, so it cannot be cached.
-        let bytes = if self.state_cache.is_some() && self.cluster.transport.packets.keyring().is_empty() {
-            self.shared_state(join, side, &extension)
+        let is_cached = self.state_cache.is_some() && self.cluster.transport.packets.keyring().is_empty();
+        let bytes = if is_cached && !self.swim.has_uncertain_members() {
+            self.shared_state(id, join, side, &extension)
         } else {
-            let (message, sealed) = (self.own_state(join, None, &extension), self.is_encrypted(id));
+            let (message, sealed) = (self.own_state(id, join, None, &extension), self.is_encrypted(id));
             self.cluster.transport.packets.close_frame(&mut self.cx, &message, side, sealed)
         };
         self.cx.stream(id, StreamAction::Send(bytes));
@@ -56,20 +59,29 @@ impl Node {
         self.serf.encode_departures(&mut self.cx, &self.cluster.members, records, theirs)
     }
 
-    /// The encoded state; `first` precedes all members.
-    pub(super) fn own_state(&self, join: bool, first: Option<&Member>, extension: &[u8]) -> Vec<u8> {
+    /// The encoded state for this stream; `first` precedes all members.
+    pub(super) fn own_state(
+        &self,
+        id: StreamId,
+        join: bool,
+        first: Option<&Member>,
+        extension: &[u8],
+    ) -> Vec<u8> {
         let mut user_state = Vec::new();
         self.serf.encode_state(self.cluster.members.trie().iter(), &self.registry_digest(), &mut user_state);
         user_state.extend_from_slice(extension);
         let mut message =
             Vec::with_capacity(user_state.len() + self.cluster.members.known_len() * RECORD_BYTES);
-        let nodes = first.and_then(PushNode::of).into_iter().chain(state_nodes(&self.cluster.members));
+        let Cluster { members, transport, .. } = &self.cluster;
+        let dialed = transport.streams.open.get(&id).filter(|_| !id.is_accepted()).map(|it| it.peer);
+        let listed = members.trie().iter().filter(|it| self.swim.is_certain_of(members, it, dialed));
+        let nodes = first.into_iter().chain(listed).filter_map(PushNode::of);
         frame::encode_push_pull(join, nodes, &user_state, &mut message);
         message
     }
 
     /// As [`own_state`](Self::own_state), but framed, and taken from the state cache if possible.
-    fn shared_state(&mut self, join: bool, side: Side, extension: &[u8]) -> Bytes {
+    fn shared_state(&mut self, id: StreamId, join: bool, side: Side, extension: &[u8]) -> Bytes {
         let config = self.cx.config.clone();
         let mut serf_state = Vec::new();
         self.serf.encode_clocks(&self.registry_digest(), &mut serf_state);
@@ -79,7 +91,7 @@ impl Node {
         if let Some(bytes) = self.state_cache.as_mut().and_then(|states| states.sent(view, &key)) {
             return bytes;
         }
-        let message = self.own_state(join, None, extension);
+        let message = self.own_state(id, join, None, extension);
         let bytes = self.cluster.transport.packets.close_frame(&mut self.cx, &message, side, false);
         if let Some(states) = &mut self.state_cache {
             states.insert(SentState::new(bytes.clone(), message.len(), self.cluster.members.view(), key));
@@ -97,15 +109,25 @@ impl Node {
         let first = stream.decoder.is_unused() && !matches!(stream.purpose, Purpose::Ping { .. });
         let plain = self.cluster.transport.packets.keyring().is_empty();
         let view = self.cluster.members.view();
-        // A node whose name is in doubt needs its own entry even if that is unchanged.
+        // A node whose name is in doubt needs its own entry even if that is unchanged, and a catch-up needs all entries.
         if !first
             || !plain
             || self.cluster.members.local.is_name_in_doubt()
+            || self.swim.is_catching_up()
             || !sent.is_compatible(side, &self.cx.config, view)
         {
             return false;
         }
-        let relevant = sent.relevant_members(view, self.swim.suspects());
+        let members = &self.cluster.members;
+        // With a registry, it matters whether the state lists this node, and how many members it has in all.
+        let me = self.registry.as_ref().map(|_| &*members.local.name);
+        let relevant = sent.relevant_members(view, self.swim.suspects().chain(me));
+        if me.is_some()
+            && is_established(&self.cx, members)
+            && relevant.iter().any(|it| members.get(it.name()).is_none())
+        {
+            return false;
+        }
         if verify_versions(&self.cluster.members, relevant.iter().filter_map(PushNode::of)).is_err() {
             // The refusal must name the first incompatible member of the full state.
             return false;
@@ -162,6 +184,7 @@ impl Node {
         };
         let Node { cx, cluster, swim, registry, .. } = self;
         swim.stream_done(cx, &mut cluster.transport, id, itself);
+        registry.iter_mut().for_each(|it| it.on_push_pull_answered(cx));
         if join.is_some() && !itself {
             exchange_after_join(cx);
         }
@@ -218,14 +241,17 @@ impl Node {
             return Ok(PeerDigests::default());
         };
         let peer = stream.peer;
+        let is_periodic = matches!(stream.purpose, Purpose::Sync);
         if state.nodes.clone().next().is_none() && state.user_state.is_empty() {
             // The peer only wants to know who is at this address.
             return Ok(PeerDigests::default());
         }
         let ignore_old = self.swim.skips_old_events(&self.cx, &self.cluster.members, join);
-        let mut odd = 0usize;
+        let (mut listed, mut odd, mut lists_this_node) = (0, 0, false);
         for node in state.nodes.clone() {
+            listed += 1;
             odd += usize::from(node.is_err());
+            lists_this_node |= node.is_ok_and(|it| *it.name == *self.cluster.members.local.name);
         }
         for _ in 0..odd.min(8) {
             self.cx.refuse(peer, Refusal::Other("a member record that cannot be decoded"));
@@ -234,8 +260,16 @@ impl Node {
         self.other_cluster(state).map_or(Ok(()), Err)?;
         verify_versions(&self.cluster.members, nodes())?;
         self.cx.metrics.push_pulls += 1;
-        if !(join.is_some() && bug!(self.cx, LearnsNothing)) {
-            self.swim.merge_nodes(&mut self.cx, &mut self.cluster, peer, nodes());
+        let Node { cx, cluster, swim, .. } = self;
+        if is_periodic && swim.is_catching_up() {
+            swim.merge_catch_up(cx, cluster, peer, nodes());
+        } else if !(join.is_some() && bug!(cx, LearnsNothing)) {
+            let is_pushed = id.is_accepted() && !state.join;
+            let verifies_unknown = is_pushed && may_list_reaped_members(cx, &cluster.members, listed);
+            swim.merge_nodes(cx, cluster, peer, nodes(), verifies_unknown);
+            if is_periodic && !lists_this_node {
+                swim.on_unlisted(cx, &cluster.members);
+            }
         }
         self.deliver_notices();
         shorten_first_attempt(&mut self.cx, &self.cluster.members);

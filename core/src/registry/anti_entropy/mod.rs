@@ -5,5 +5,6 @@ mod bulk;
 pub(crate) mod fallback;
 pub(crate) mod frames;
 pub(crate) mod handover;
+pub(crate) mod reachability;
 pub(crate) mod receipt;
 pub(crate) mod sync;

@@ -155,6 +155,7 @@ impl Registry {
     pub(crate) fn on_refuted(&mut self, cx: &mut Context, members: &Members, transport: &Transport) {
         self.own.regossip_node(&self.table);
         self.fallback.on_refuted(cx, members, transport);
+        self.reachability.on_refuted(cx);
         // One session is not enough, because its peer may have been cut off too.
         self.plan_follow_ups(cx);
     }

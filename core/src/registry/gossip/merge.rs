@@ -32,6 +32,7 @@ impl Registry {
                 }
                 _ => {}
             }
+            self.keep_earlier_reachability_check(cx, &update);
             self.own.reassert(cx, &mut self.table, &update);
             return self.table.newer_than(&update).map_or(MergeResult::Known, MergeResult::Stale);
         }

@@ -39,6 +39,7 @@ const FORWARDED_MAX: usize = 64;
 impl Registry {
     /// Persists and gossips this node's own changes, and answers the agents that forwarded them.
     pub(crate) fn publish(&mut self, cx: &mut Context, cluster: &mut Cluster) {
+        self.update_reachability_check(cx, &cluster.members);
         self.save_changes(cx);
         if let Some(orphans) = &mut self.orphans {
             orphans.follow(self.table.records());

@@ -109,7 +109,11 @@ impl Serf {
             self.merge_prune(cx, cluster, swim, &prune);
         }
         for departure in theirs.departed().take(LISTED_MAX) {
-            self.merge_departure(cx, &mut cluster.members, &departure);
+            if *departure.node.name == *cluster.members.local.name {
+                swim.on_listed_as_departed(cx, cluster, &departure.node);
+            } else {
+                self.merge_departure(cx, &mut cluster.members, &departure);
+            }
         }
     }
 

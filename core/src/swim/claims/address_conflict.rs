@@ -68,7 +68,7 @@ pub(in crate::swim) struct Claim {
 }
 
 impl Claim {
-    fn of(claim: &AliveClaim<'_>) -> Self {
+    pub(super) fn of(claim: &AliveClaim<'_>) -> Self {
         let AliveClaim { addr, incarnation, meta, versions, .. } = *claim;
         Claim { addr, incarnation, meta: Bytes::copy_from_slice(meta), versions }
     }

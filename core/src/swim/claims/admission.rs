@@ -41,7 +41,7 @@ fn within(ip: core::net::IpAddr, network: core::net::IpAddr, bits: u8) -> bool {
 }
 
 /// Whether versions, name and address of a claim are allowed, and the table has room for it.
-pub(super) fn admit(cx: &Context, members: &Members, claim: &AliveClaim<'_>) -> Result<(), Refusal> {
+pub(in crate::swim) fn admit(cx: &Context, members: &Members, claim: &AliveClaim<'_>) -> Result<(), Refusal> {
     if !claim.versions.are_consistent() {
         return Err(Refusal::Version { node: claim.name.to_string() });
     }

@@ -19,6 +19,7 @@ use crate::swim::claims::announce::Accuse;
 use crate::swim::claims::own_failures::notify_of_failure;
 use crate::swim::claims::precedence::{VersionedState, overrides, refutation};
 use crate::swim::claims::refutations::queue_refutation;
+use crate::swim::claims::verification::may_be_outdated;
 use crate::swim::detection::restart::set_restarting;
 use crate::swim::detection::suspicion::Suspicion;
 use crate::transport::Transport;
@@ -98,6 +99,10 @@ impl Swim {
         } else if claim.incarnation == 0 {
             // An unknown member starts at incarnation 0, which this does not exceed.
             return;
+        } else if let Some(member) =
+            cluster.members.get(claim.name).filter(|it| may_be_outdated(cx, it, claim))
+        {
+            return self.verify_return(cx, member.identity.name.clone(), claim);
         }
         self.accept_alive(cx, cluster, claim, known);
         if moved {
@@ -106,7 +111,7 @@ impl Swim {
         }
     }
 
-    fn accept_alive(
+    pub(super) fn accept_alive(
         &mut self,
         cx: &mut Context,
         cluster: &mut Cluster,
@@ -134,6 +139,7 @@ impl Swim {
             notify_of_failure(cx, &cluster.members, &mut cluster.transport, before, claim);
         }
         self.end_suspicion(cx, &name);
+        self.end_verification(cx, &name);
         set_restarting(cx, &name, claim.is_restarting);
         cluster.members.replace(remembered, member.clone());
         trace_change(cx, &member, before, &name);
@@ -288,29 +294,44 @@ impl Swim {
         let accusation = &Accusation { incarnation, ..*accusation };
         self.on_accusation(cx, &cluster.members, accusation, State::Dead);
         let Some(member) = cluster.members.known(accusation.node) else { return };
-        let before = member.state;
         if !overrides_held(cx, State::Dead, accusation.incarnation, member) {
             let held = member.incarnation;
             return queue_refutation(cx, &cluster.members, &mut cluster.transport, accusation, held);
         }
-        let (member, name) = (member.clone(), member.identity.name.clone());
-        if *name == *cluster.members.local.name && !cluster.members.local.is_leaving() {
+        let member = member.clone();
+        if *member.name() == *cluster.members.local.name && !cluster.members.local.is_leaving() {
             return self.refute(cx, cluster, accusation.incarnation, State::Dead, accusation.from);
         }
+        if self.is_doubtful_death(cx, accusation) {
+            return self.verify_departure(cx, &member, Some(accusation.incarnation));
+        }
+        self.mark_departed(cx, &mut cluster.members, member, accusation);
+        self.gossip_accusation(cx, cluster, Accuse::Dead, accusation, waiter);
+    }
+
+    /// Marks a live member as dead or left, without gossiping that.
+    pub(super) fn mark_departed(
+        &mut self,
+        cx: &mut Context,
+        members: &mut Members,
+        member: Member,
+        accusation: &Accusation<'_>,
+    ) {
+        let (name, before) = (member.identity.name.clone(), member.state);
         let crashed_at = self.suspicions.get(&name).map_or(Some(cx.now), |it| it.crashed_at(cx.now));
         let attested = self.suspicions.get(&name).is_none_or(Suspicion::is_attested);
-        if attested || *accusation.from != *cluster.members.local.name {
+        if attested || *accusation.from != *members.local.name {
             self.awareness.on_failure_confirmed(cx, &name);
         }
         self.end_suspicion(cx, &name);
+        self.end_verification(cx, &name);
         set_restarting(cx, &name, false);
         let state = if accusation.node == accusation.from { State::Left } else { State::Dead };
-        let from = shared_name(&cluster.members, accusation.from);
+        let from = shared_name(members, accusation.from);
         let departed = Member { incarnation: accusation.incarnation, state, ..member };
-        change(cx, &mut cluster.members, departed, Some(before), &from);
-        cluster.members.mark_departed(&name, cx.now, state == State::Dead, crashed_at);
+        change(cx, members, departed, Some(before), &from);
+        members.mark_departed(&name, cx.now, state == State::Dead, crashed_at);
         cx.timers.set(Key::Forget(name.clone()), cx.now + cx.config.gossip.to_the_dead);
-        self.gossip_accusation(cx, cluster, Accuse::Dead, accusation, waiter);
         cx.notices.push(Notice::Departed(name));
     }
 

@@ -10,6 +10,7 @@
 //! | `own_failures.rs` | how a member learns that it was declared failed |
 //! | `address_change.rs` | whether a name may move to another address |
 //! | `address_conflict.rs` | pinging the old address to decide that |
+//! | `verification.rs` | pinging a member whose return or departure is in question |
 //! | `announce.rs` | gossiping an accepted claim |
 //! | `own_name.rs` | testing another address that claims this node's name |
 
@@ -19,7 +20,8 @@ pub(crate) mod admission;
 pub(super) mod announce;
 mod incarnation_limit;
 pub(crate) mod merge;
-pub(super) mod own_failures;
+pub(crate) mod own_failures;
 pub(crate) mod own_name;
 mod precedence;
 pub(crate) mod refutations;
+pub(crate) mod verification;

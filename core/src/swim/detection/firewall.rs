@@ -206,6 +206,22 @@ impl Swim {
             self.report_firewall(cx, cluster, name);
         }
     }
+
+    /// Handles a ping over TCP. Its sender gets no acks over UDP, so a port test could not have shown a firewall there.
+    pub(crate) fn on_stream_ping(&mut self, cx: &mut Context, cluster: &mut Cluster, name: &str) {
+        let Some(member) = cluster.members.known(name).cloned() else { return };
+        let was_refused = match member.state {
+            State::Suspect => self.suspicions.get(name).is_some_and(|it| it.witnesses() > 0),
+            State::Dead => cluster.members.departed(name).is_some_and(|it| it.crashed_at.is_some()),
+            _ => false,
+        };
+        if was_refused && !self.firewalls.contains(name) && trusts_closed_ports(cx, &cluster.members) {
+            self.firewalls.insert(&member.identity.name);
+            // The port is open if the member has crashed and restarted instead.
+            test_port(cx, &mut cluster.transport, &member.identity);
+        }
+        self.on_sign_of_life(cx, cluster, name);
+    }
 }
 
 /// Whether a closed port counts as evidence of a crash in this cluster.

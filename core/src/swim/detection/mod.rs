@@ -17,7 +17,7 @@ pub(super) mod confirmation;
 pub(crate) mod diagnostic_probe;
 pub(super) mod firewall;
 mod grace;
-mod probe;
+pub(super) mod probe;
 pub(crate) mod probe_state;
 pub(super) mod restart;
 pub(super) mod suspicion;

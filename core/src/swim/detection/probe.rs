@@ -20,6 +20,7 @@ use crate::members::claim::Accusation;
 use crate::members::member::{Incarnation, Member, State};
 use crate::members::table::{Members, Name};
 use crate::swim::Swim;
+use crate::swim::claims::own_failures::notice_for_sender;
 use crate::swim::detection::firewall::trusts_closed_ports;
 use crate::swim::detection::probe_state::{FORWARDS_MAX, ForwardedPing, Probe, RoundTrip};
 use crate::swim::detection::restart::is_restarting;
@@ -27,7 +28,7 @@ use crate::swim::detection::tcp_only::doubt_udp;
 use crate::swim::joining::reconnect::rejoin_if_unknown;
 use crate::transport::Transport;
 use crate::wire::member::{CRC_SINCE, NACK_SINCE, STREAM_PING_SINCE};
-use crate::wire::message::{Ack, Dead, Flag, IndirectPing, Nack, Ping, Source, Suspect};
+use crate::wire::message::{Ack, Flag, IndirectPing, Nack, Ping, Source, Suspect};
 
 /// At which incarnation a member is suspect, and whether it understands checksums.
 type SuspectInfo = (Incarnation, bool);
@@ -228,16 +229,19 @@ impl Swim {
         cx.trace(|| Decision::ProbeEnded { target: probe.target.name.clone(), seq: probe.seq, result });
     }
 
-    /// An ack arrived over TCP, for the running probe or a diagnostic probe.
-    pub(crate) fn on_stream_ack(&mut self, cx: &mut Context, transport: &mut Transport, seq: u32) {
-        transport.stall.on_ack(seq);
+    /// An ack arrived over TCP, for the running probe, a verification or a diagnostic probe.
+    pub(crate) fn on_stream_ack(&mut self, cx: &mut Context, cluster: &mut Cluster, seq: u32) {
+        cluster.transport.stall.on_ack(seq);
+        if self.on_verification_ack(cx, cluster, seq) {
+            return;
+        }
         match self.probing.current.as_mut().filter(|probe| probe.seq == seq) {
             Some(probe) => {
                 probe.acked_by_stream = true;
                 // Missed messages have stretched this probe, and lookups cannot wait until it ends.
                 if self.awareness.score() > 0 {
                     let peer = probe.target.name.clone();
-                    doubt_udp(cx, transport, Some(peer));
+                    doubt_udp(cx, &mut cluster.transport, Some(peer));
                 }
             }
             None => self.on_stream_trial(cx, seq, StreamTrial::Answered),
@@ -264,15 +268,13 @@ impl Swim {
         self.on_sign_of_life(cx, cluster, ping.source.node);
         let to = ping.source.socket().unwrap_or(from);
         let ack = Ack { seq: ping.seq, payload };
-        match dead_record(cx, &cluster.members, ping.source.node) {
+        match notice_for_sender(cx, &cluster.members, ping.source.node) {
             None => cluster.send(cx, to, ping.source.node, |out| ack.encode(out)),
-            Some(member) => {
-                let (node, incarnation) = (member.name(), member.incarnation);
-                let from = if member.state == State::Left { node } else { &*cluster.members.local.name };
+            Some((dead, crc)) => {
                 let parts = cluster.transport.packets.begin();
                 parts.push_with(|out| ack.encode(out));
-                parts.push_with(|out| Dead { node, from, incarnation }.encode(out));
-                cluster.transport.packets.finish(cx, to, member.identity.versions.protocol_max >= CRC_SINCE);
+                parts.push_with(|out| dead.encode(out));
+                cluster.transport.packets.finish(cx, to, crc);
             }
         }
         if !ping.node.is_empty() {
@@ -292,6 +294,13 @@ impl Swim {
             return cx.refuse(from, Refusal::Full("the table of indirect pings"));
         }
         let to = request.source.socket().unwrap_or(from);
+        // A member that was away may keep probing members that are gone, and hear only from its helpers.
+        if cx.config.registry.enabled
+            && let Some((dead, crc)) = notice_for_sender(cx, &cluster.members, request.source.node)
+        {
+            cluster.transport.packets.begin().push_with(|out| dead.encode(out));
+            cluster.transport.packets.finish(cx, to, crc);
+        }
         let port = if request.port == 0 { cx.config.default_port() } else { request.port };
         let seq = self.probing.seq();
         let until = cx.now + cx.config.probe.timeout;
@@ -348,7 +357,10 @@ impl Swim {
             return trip;
         }
         let Some(forward) = self.probing.forwards.remove(&seq) else {
-            if !self.on_diagnostic_ack(cx, seq) && !self.firewalls.on_ack(cx.now, seq) {
+            if !self.on_diagnostic_ack(cx, seq)
+                && !self.on_verification_ack(cx, cluster, seq)
+                && !self.firewalls.on_ack(cx.now, seq)
+            {
                 self.on_holder_ack(cx, &cluster.members, seq);
             }
             return None;
@@ -395,15 +407,4 @@ fn ping(
 /// The suspicion to send with a ping to this member, if any.
 pub(crate) fn suspect_info(cx: &Context, members: &Members, node: &str) -> Option<SuspectInfo> {
     doubt(cx, members.known(node)?)
-}
-
-/// The record of a ping's sender, if it is dead or left here. The ack carries it, so that the member can refute at
-/// once. A member that restarted without state needs that: nodes with a higher incarnation ignore its claims, and
-/// members that left get no gossip. (In memberlist it takes a push/pull.)
-fn dead_record(cx: &Context, members: &Members, node: &str) -> Option<Member> {
-    if !cx.config.suspicion.buddy {
-        return None;
-    }
-    members.departed(node)?;
-    members.known(node).filter(|member| matches!(member.state, State::Dead | State::Left)).cloned()
 }

@@ -19,8 +19,7 @@ impl Swim {
     pub(crate) fn announce_restart(&mut self, cx: &mut Context, cluster: &mut Cluster) {
         if cluster.members.has_fast_detection() && !cluster.members.local.is_leaving() {
             set_restarting(cx, &cluster.members.local.name, true);
-            self.incarnation = self.incarnation.saturating_add(1);
-            self.assert_self(cx, cluster, None);
+            self.raise_incarnation(cx, cluster);
         }
     }
 }

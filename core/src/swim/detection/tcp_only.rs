@@ -49,7 +49,7 @@ impl Swim {
 }
 
 /// Has the registry fall back to TCP until UDP works reliably. `peer` has answered over TCP.
-pub(super) fn doubt_udp(cx: &mut Context, transport: &mut Transport, peer: Option<Name>) {
+pub(in crate::swim) fn doubt_udp(cx: &mut Context, transport: &mut Transport, peer: Option<Name>) {
     if cx.config.registry.enabled {
         transport.probe_history.tcp_acks = transport.probe_history.tcp_acks.max(1);
         cx.notices.push(Notice::UdpFailed(peer));

@@ -5,6 +5,7 @@ use core::net::SocketAddr;
 use core::time::Duration;
 
 use crate::cluster::Cluster;
+use crate::collections::trie::Record as _;
 use crate::context::Context;
 use crate::context::timers::Tick;
 use crate::interface::error::Refusal;
@@ -12,6 +13,7 @@ use crate::members::claim::{Accusation, AliveClaim};
 use crate::members::member::{Member, State, Versions};
 use crate::members::table::{Members, Name};
 use crate::swim::Swim;
+use crate::swim::claims::admission::admit;
 use crate::swim::detection::tcp_only::confirming_peer;
 use crate::transport::Transport;
 use crate::transport::streams::Purpose;
@@ -43,13 +45,14 @@ impl Swim {
         Some(departed)
     }
 
-    /// Merges the members of a peer's state.
+    /// Merges the members of a peer's state. With `verifies_unknown`, unknown members must respond to a ping first.
     pub(crate) fn merge_nodes<'a>(
         &mut self,
         cx: &mut Context,
         cluster: &mut Cluster,
         source: SocketAddr,
         nodes: impl Iterator<Item = PushNode<'a>>,
+        verifies_unknown: bool,
     ) {
         let me: Name = cluster.members.local.name.clone();
         let peer = confirming_peer(cx, &cluster.members, &cluster.transport, source);
@@ -74,13 +77,19 @@ impl Swim {
                         versions,
                         is_restarting: false,
                     };
-                    self.apply_alive(cx, cluster, source, &claim);
+                    let is_unproven = verifies_unknown
+                        && cluster.members.get(node.name).is_none()
+                        && admit(cx, &cluster.members, &claim).is_ok();
+                    if is_unproven {
+                        self.verify_return(cx, node.name.into(), &claim);
+                    } else {
+                        self.apply_alive(cx, cluster, source, &claim);
+                    }
                 }
                 State::Left => {
                     let accusation = Accusation::new(node.name, node.name, node.incarnation);
                     self.apply_dead(cx, cluster, &accusation, None);
                 }
-                // A peer's state is second-hand: it only raises a suspicion, so that the member can refute.
                 State::Suspect | State::Dead | State::Forgotten => {
                     if node.state == State::Dead && node.incarnation <= self.incarnation {
                         self.on_accusation(
@@ -90,8 +99,7 @@ impl Swim {
                             State::Dead,
                         );
                     }
-                    let accusation = Accusation::new(node.name, &me, node.incarnation);
-                    self.apply_suspect(cx, cluster, &accusation);
+                    self.merge_accusation(cx, cluster, &node);
                     if let Some(from) = &peer {
                         self.confirm_from_state(
                             cx,
@@ -103,6 +111,23 @@ impl Swim {
                 }
             }
         }
+    }
+
+    /// A peer lists a member as suspect or dead. That is second-hand, so the member gets a chance to respond.
+    fn merge_accusation(&mut self, cx: &mut Context, cluster: &mut Cluster, node: &PushNode<'_>) {
+        let me = cluster.members.local.name.clone();
+        if cx.config.registry.enabled && *node.name != *me {
+            let member = cluster.members.known(node.name).filter(|it| it.incarnation <= node.incarnation);
+            if let Some(member) = member.filter(|it| it.live() && node.state == State::Dead) {
+                // Nobody would confirm a suspicion of a member that is dead everywhere else. After a partition, everybody
+                // would confirm one of a live member.
+                return self.verify_departure(cx, member, Some(node.incarnation));
+            } else if self.suspicions.get(node.name).is_some() {
+                // It may be an echo. In memberlist, two push/pulls turn one failed probe into a fully confirmed suspicion.
+                return;
+            }
+        }
+        self.apply_suspect(cx, cluster, &Accusation::new(node.name, &me, node.incarnation));
     }
 }
 
@@ -204,11 +229,6 @@ pub(crate) fn start_push_pull(cx: &mut Context, members: &Members, transport: &m
 pub(crate) fn return_to(cx: &mut Context, transport: &mut Transport, peer: SocketAddr) {
     // Without a free stream, it is tried again.
     let _ = transport.dial(cx, peer, Purpose::Return);
-}
-
-/// The members of this node's state, in the order of the view.
-pub(crate) fn state_nodes(members: &Members) -> impl Iterator<Item = PushNode<'_>> + Clone {
-    members.trie().iter().filter_map(PushNode::of)
 }
 
 /// Checks that all members of both sides use versions that all alive members understand.

@@ -33,6 +33,11 @@ pub(crate) fn start_young_time(cx: &mut Context) {
     cx.timers.set(Key::Young, cx.now + cx.config.probe.interval.saturating_mul(YOUNG_PROBES));
 }
 
+/// Whether this node has been running for long enough to know all members of its cluster.
+pub(crate) fn is_established(cx: &Context, members: &Members) -> bool {
+    members.others_alive() && !cx.timers.is_set(&Key::Young)
+}
+
 /// Ignores the zone of an IPv6 address, which members do not advertise.
 fn is_at(node: &PushNode<'_>, addr: SocketAddr) -> bool {
     node.addr == addr.ip() && node.port == addr.port()

@@ -169,7 +169,7 @@ impl<'a> IndirectPing<'a> {
 pub struct Ack<'a> {
     /// The number of the ping.
     pub seq: u32,
-    /// The coordinate of the answering node; empty on relayed and stream acks.
+    /// The coordinate of the answering node. Empty on relayed acks. On a stream, it is empty or an accusation.
     pub payload: &'a [u8],
 }
 

@@ -158,6 +158,7 @@ const TIMINGS: &[Timing] = &[
     time("timings.probe.timeout", TIMEOUT, |core| &mut core.probe.timeout),
     count("timings.probe.indirect_checks", 0, 64, |core| &mut core.probe.indirect_checks),
     switch("timings.probe.stream_fallback", |core| &mut core.probe.stream_fallback),
+    switch("timings.probe.check_reachability", |core| &mut core.probe.check_reachability),
     switch("timings.probe.nacks", |core| &mut core.probe.nacks),
     count("timings.probe.nack_percent", 1, 100, |core| &mut core.probe.nack_percent),
     factor("timings.suspicion.mult", 0.1, |core| &mut core.suspicion.mult),
