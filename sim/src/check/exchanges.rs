@@ -66,7 +66,7 @@ impl Exchanges {
         let own = state.nodes.flatten().find(|node| node.name == cx.name)?;
         let update = match own.state {
             State::Alive => return None,
-            State::Left => Update::Dead,
+            State::Left => Update::Left,
             State::Suspect | State::Dead | State::Forgotten => Update::Suspect,
         };
         Some([Claim { member: names.id(own.name), incarnation: own.incarnation, update }].into())

@@ -91,6 +91,8 @@ pub(super) struct HostState {
     pub(super) leaving: bool,
     notified: Notified,
     suspicions: ByName<Suspicion>,
+    /// A suspicion has timed out, so the next change of a state is its result.
+    is_timing_out: bool,
     pub(super) transitions: Transitions,
 }
 
@@ -98,6 +100,10 @@ impl HostState {
     /// Whether the host suspects this member, and knows that its port was found closed.
     pub(super) fn has_closed_port(&self, member: NameId) -> bool {
         self.suspicions.get(&member).is_some_and(Suspicion::has_closed_port)
+    }
+
+    pub(super) fn has_confirmed_suspicion(&self, member: NameId) -> bool {
+        self.suspicions.get(&member).is_some_and(Suspicion::is_confirmed)
     }
 
     pub(super) fn starting(view: View) -> Self {
@@ -395,7 +401,9 @@ pub(super) fn on_trace<R>(
                 return cx.violation("M3 precedence", member, what);
             }
             let doubt = seen.suspicions.remove(&names.id(member));
-            if let (Some(doubt), State::Dead, Cause::Timer) = (doubt, after, &trace.cause) {
+            // With a registry, a member that a peer reports as gone is also declared dead when it ignores pings.
+            let is_timeout = std::mem::take(&mut seen.is_timing_out) || !host.config().registry.enabled;
+            if let (Some(doubt), State::Dead, Cause::Timer, true) = (doubt, after, &trace.cause, is_timeout) {
                 exercised!(cx, M7);
                 return doubt.on_timeout(cx, host, member);
             }
@@ -416,6 +424,10 @@ pub(super) fn on_trace<R>(
             // The view may have changed within the step.
             let is_fast = seen.view.has_fast_detection() || host.node()?.members().has_fast_detection();
             seen.suspicions.insert(id, Suspicion::new(cx.local, seen.live, is_fast, from_id, *remaining));
+            None
+        }
+        Decision::SuspicionOver { .. } => {
+            seen.is_timing_out = true;
             None
         }
         Decision::PortClosed { member, .. } => {

@@ -16,7 +16,7 @@
 //! |---|---|
 //! | M1 incarnation-monotone | The incarnation stored for a member never decreases, unless the member was forgotten or its name moved to another address. |
 //! | M2 owner-only incarnation | No node stores or sends a higher incarnation for a member than that member has issued. |
-//! | M3 precedence | Every change of a member's state follows the precedence rules, and every change that the rules require has been applied after a packet is handled. |
+//! | M3 precedence | Every change of a member's state follows the precedence rules, and every change that the rules require has been applied after a packet is handled. With a registry, a possibly outdated alive claim or an unconfirmed dead claim may wait 2.5 s for pings. |
 //! | M4 no resurrection | A member marked dead or left becomes alive again only at a higher incarnation, unless a process at another address takes over its free name. |
 //! | M5 left stays left | A member marked as left is never suspected, and never marked as failed. |
 //! | M6 self is alive | A running member that is not leaving considers itself alive, and refutes an accusation with a higher incarnation in the same step. |
@@ -108,6 +108,7 @@ mod audience;
 mod bounds;
 mod conflict;
 mod context;
+mod deferred;
 mod exchanges;
 pub(crate) mod former_members;
 mod lifecycle;
@@ -132,10 +133,13 @@ mod transition;
 mod updates;
 
 use tidings_core::wire::frame::Side;
-use tidings_core::{Command, Decision, Event, Input, Output, State, StreamAction, StreamEvent, Trace, View};
+use tidings_core::{
+    Command, Decision, Event, Input, Member, Output, State, StreamAction, StreamEvent, Trace, View,
+};
 
 use self::context::CheckContext;
 use self::scene::Scene;
+use self::support::claim::Claim;
 use self::support::names;
 use crate::machine::host::Host;
 use crate::net::HostId;
@@ -153,6 +157,7 @@ pub struct Checks {
     busy: Vec<routine::Busy>,
     hosts: Vec<PerHost>,
     accidents: accidents::Accidents,
+    deferred: deferred::Deferred,
     old_news: old_news::OldNews,
     lifecycle: lifecycle::Lifecycle,
     names: names::Names,
@@ -221,11 +226,22 @@ impl Checks {
     /// Checks the effects of a host's last input.
     fn last_step<R: Rider>(&mut self, world: &World<R>, cx: CheckContext<'_>) -> Option<Violation> {
         let host = world.host(cx.host);
-        let Checks { hosts, names, packets, .. } = self;
+        let Checks { hosts, names, packets, deferred, tainted, .. } = self;
         let seen = &mut hosts[cx.host];
-        if let Some(claims) = seen.packets.received.take()
-            && let Some(found) = received::ignored(cx, host, names, &seen.membership.transitions, &claims)
-        {
+        let from = seen.packets.received_from.take();
+        let defer = |held: &Member, claim: &Claim| {
+            let is_confirmed = seen.membership.has_confirmed_suspicion(claim.member);
+            let waits =
+                from.is_some_and(|from| deferred::may_wait(host.config(), held, claim, from, is_confirmed));
+            if waits && !tainted.any() {
+                deferred.add(world, cx, *claim);
+            }
+            waits
+        };
+        let claims = seen.packets.received.take();
+        let found = claims
+            .and_then(|it| received::ignored(cx, host, names, &seen.membership.transitions, &it, defer));
+        if let Some(found) = found.or_else(|| deferred.overdue(world, cx, names)) {
             return Some(found);
         }
         seen.probes.rest(host.node()?);
@@ -334,6 +350,7 @@ impl Checks {
         {
             return Some(found);
         }
+        self.deferred.see(world.now(), observed);
         let found = self.accidents.see(world, cx, observed).or(self.old_news.see(world, cx, observed));
         let found = found.or(self.lifecycle.see(world, cx, observed, || self.liveness.is_healing(world)));
         if let Some(found) = found.filter(|_| !self.tainted.any()) {

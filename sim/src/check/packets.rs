@@ -37,6 +37,8 @@ pub(super) struct Packets {
 pub(super) struct HostState {
     /// The claims received in the current step.
     pub(super) received: Option<Arc<[Claim]>>,
+    /// The source of those claims, if they came in a datagram.
+    pub(super) received_from: Option<SocketAddr>,
     /// The indirect probe requests that the host must answer.
     pub(super) pending_nacks: PendingNacks,
     pub(super) updates: Updates,
@@ -130,6 +132,12 @@ impl Packets {
             self.sent.on_sent(cx, hash, Content { claims, has_request, named });
         }
         statements.iter().find_map(|statement| match *statement {
+            // This only tells the sender of a ping that it is unknown here.
+            Statement::Update(Claim { incarnation: 0, update: Update::Dead, .. })
+                if config.registry.enabled =>
+            {
+                None
+            }
             Statement::Update(claim) => membership
                 .check_claim(scene, &claim)
                 .or_else(|| seen.updates.on_sent_claim(cx, scene.names, &claim)),
@@ -173,7 +181,7 @@ impl Packets {
         if let Some(packet) = &packet {
             self.rings.on_advertised(world, cx, from, packet);
         }
-        seen.received = packet.map(|packet| packet.content.claims);
+        (seen.received, seen.received_from) = (packet.map(|packet| packet.content.claims), Some(from));
     }
 }
 
@@ -231,6 +239,7 @@ fn listen<R>(names: &mut Names, host: &Host<R>, message: &Message<'_>) -> Option
             let port = if alive.port == 0 { host.addr().port() } else { alive.port };
             (alive.node, alive.incarnation, Update::Alive(SocketAddr::new(alive.addr, port)))
         }
+        Message::Dead(dead) if dead.from == dead.node => (dead.node, dead.incarnation, Update::Left),
         Message::Dead(dead) => (dead.node, dead.incarnation, Update::Dead),
         Message::Suspect(suspect) => (suspect.node, suspect.incarnation, Update::Suspect),
         Message::IndirectPing(request) => return Some(Statement::IndirectPing(request.seq)),

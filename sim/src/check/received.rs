@@ -88,19 +88,21 @@ impl SentPackets {
     }
 }
 
-/// M3 and M6: reports the first claim from the last step that should have changed the view but did not.
+/// M3 and M6: reports the first claim from the last step that should have changed the view but did not. `defer`
+/// takes the claims that may wait.
 pub(super) fn ignored<R>(
     cx: CheckContext<'_>,
     host: &Host<R>,
     names: &Names,
     transitions: &Transitions,
     claims: &[Claim],
+    mut defer: impl FnMut(&Member, &Claim) -> bool,
 ) -> Option<Violation> {
     let view = host.node()?.members();
     let Claim { member, incarnation, update } = *claims.iter().find(|claim| {
         let name = names.text(claim.member);
         let counts = match view.get(name) {
-            Some(held) => is_newer(held, claim),
+            Some(held) => is_newer(held, claim) || defer(held, claim),
             None => !matches!(claim.update, Update::Alive(_)) || is_hidden(host, view, name),
         };
         // The incarnation starts over if the member was forgotten or gave up its name in this step.
@@ -135,7 +137,7 @@ fn is_newer(held: &Member, claim: &Claim) -> bool {
             held.addr() != addr || held.incarnation() >= incarnation
         }
         (State::Forgotten, Update::Alive(_)) => false,
-        (State::Alive, _) | (State::Suspect, Update::Dead) => held.incarnation() > incarnation,
+        (State::Alive, _) | (State::Suspect, Update::Dead | Update::Left) => held.incarnation() > incarnation,
         _ => true,
     }
 }

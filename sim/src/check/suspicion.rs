@@ -77,6 +77,10 @@ impl Suspicion {
         None
     }
 
+    pub(super) fn is_confirmed(&self) -> bool {
+        self.accusers.len() > 1
+    }
+
     pub(super) fn on_port_closed(&mut self, now: Time) {
         self.witnesses.push(now);
     }

@@ -52,7 +52,7 @@ impl Updates {
     ) -> Option<Violation> {
         let Claim { member: id, incarnation, update } = *claim;
         exercised!(cx, M10);
-        let dead = matches!(update, Update::Dead);
+        let dead = matches!(update, Update::Dead | Update::Left);
         if let Some(known) = self.newest.get(&id)
             && (incarnation < known.incarnation || incarnation == known.incarnation && known.dead && !dead)
         {

@@ -20,6 +20,8 @@ pub(crate) enum Update {
     Alive(SocketAddr),
     Suspect,
     Dead,
+    /// A dead message from the member itself.
+    Left,
 }
 
 impl fmt::Display for Update {
@@ -27,7 +29,7 @@ impl fmt::Display for Update {
         f.write_str(match self {
             Self::Alive(_) => "alive",
             Self::Suspect => "suspect",
-            Self::Dead => "dead",
+            Self::Dead | Self::Left => "dead",
         })
     }
 }
