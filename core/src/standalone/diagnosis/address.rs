@@ -5,11 +5,13 @@ use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::cmp::Ordering;
 use core::net::{IpAddr, Ipv4Addr};
 
 use super::analysis::{Analysis, Report};
 use super::reachability::is_unacked;
 use super::{HostNetwork, ProblemKind, StreamTrial};
+use crate::wire::member::Status;
 
 /// The address that Debian and Ubuntu give the host's own name in `/etc/hosts`.
 const DEBIAN_HOSTNAME: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 1, 1));
@@ -40,8 +42,8 @@ fn lost(analysis: &mut Analysis<'_>) {
         let Some(lost) = network(analysis, who).lost else { continue };
         let seen = format!("The agent uses the address {lost}, which is no longer assigned to its host.");
         let advice = "Assign the old address to the host again, or restart the agent with the host's new address \
-                      (-bind, -advertise). If you do not configure an address, the agent switches automatically \
-                      whenever the host's address changes.";
+                      (-bind, -advertise). If you configure a template, an interface or no address, the agent \
+                      switches by itself as soon as the host has a suitable address.";
         find(analysis, who, who, seen, advice);
     }
 }
@@ -94,7 +96,7 @@ fn foreign(analysis: &mut Analysis<'_>) {
     }
 }
 
-/// IPv4 and IPv6 members that cannot reach each other. Those of the rarer family are at fault.
+/// IPv4 and IPv6 members that cannot reach each other. [`is_v6_at_fault`] decides which side has to switch.
 fn families(analysis: &mut Analysis<'_>) {
     let is_v6 = |who: usize| ip(analysis, who).is_ipv6();
     let cannot_send = |from: usize, to: usize| {
@@ -112,34 +114,64 @@ fn families(analysis: &mut Analysis<'_>) {
             && !dual_stack.contains(&it.about)
             && analysis.reporters_of(it.about, is_unacked).iter().all(|by| is_v6(*by) != is_v6(it.about))
     };
-    let (v6, v4): (Vec<usize>, Vec<usize>) =
-        analysis.present().map(|(who, _)| who).partition(|who| is_v6(*who));
-    let is_v6_rare = v6.len() <= v4.len();
-    let (mut odd, mut others, mut by) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
-    for it in mixed.into_iter().filter(|it| is_unacked(it.peer)) {
-        if cannot_send(it.from, it.about) || cannot_send(it.about, it.from) || seems_single_stack(it) {
-            for end in [it.from, it.about] {
-                if is_v6(end) == is_v6_rare { &mut odd } else { &mut others }.insert(end);
-            }
-            by.push(it.from);
-        }
-    }
-    if odd.is_empty() {
+    let is_mismatch = |it: &&Report<'_>| {
+        is_unacked(it.peer)
+            && (cannot_send(it.from, it.about) || cannot_send(it.about, it.from) || seems_single_stack(it))
+    };
+    let failed: Vec<&Report<'_>> = mixed.into_iter().filter(is_mismatch).collect();
+    if failed.is_empty() {
         return;
     }
-    let (odd, others) = (Vec::from_iter(odd), Vec::from_iter(others));
-    let (rare, common) = if is_v6_rare { ("IPv6", "IPv4") } else { ("IPv4", "IPv6") };
+    let blames_v6 = is_v6_at_fault(analysis, &failed);
+    let by: Vec<usize> = failed.iter().map(|it| it.from).collect();
+    let (odd, others): (Vec<usize>, Vec<usize>) =
+        ends(&failed).into_iter().partition(|who| is_v6(*who) == blames_v6);
+    let (wrong, right) = if blames_v6 { ("IPv6", "IPv4") } else { ("IPv4", "IPv6") };
     let (few, many) = (analysis.listed(&odd), analysis.listed(&others));
     let seen = format!(
-        "UDP traffic fails between members that use {rare} ({few}) and members that use {common} \
+        "UDP traffic fails between members that use {wrong} ({few}) and members that use {right} \
         ({many})."
     );
     let advice = format!(
-        "Switch {few} to {common} (-bind, -advertise). Alternatively, give every host both an IPv4 and an IPv6 \
+        "Switch {few} to {right} (-bind, -advertise). Alternatively, give every host both an IPv4 and an IPv6 \
          address and make the agents listen on both (-bind=[::])."
     );
     analysis.find(ProblemKind::AddressFamily, &odd, &by, seen, advice);
-    for who in odd {
+    // The originator comes last, once the reports that only its own side has made are gone.
+    let (originator, rest): (Vec<usize>, Vec<usize>) =
+        odd.into_iter().partition(|who| *who == analysis.originator);
+    for who in rest.into_iter().chain(originator) {
         analysis.discredit(who);
+    }
+}
+
+fn ends(reports: &[&Report<'_>]) -> BTreeSet<usize> {
+    reports.iter().flat_map(|it| [it.from, it.about]).collect()
+}
+
+/// A side whose members have both IP versions can switch, so it is at fault even if it is the larger one: many dual-stack
+/// clients may have joined a few IPv6-only servers. If the evidence singles out neither side, the smaller one is at fault.
+fn is_v6_at_fault(analysis: &Analysis<'_>, failed: &[&Report<'_>]) -> bool {
+    let is_v6 = |who: usize| ip(analysis, who).is_ipv6();
+    let is_connected = |it: &&Report<'_>| it.peer.stream == StreamTrial::Answered;
+    let connected: BTreeSet<usize> = failed.iter().copied().filter(is_connected).map(|it| it.about).collect();
+    let has_both = |who: usize| match analysis.by_member.get(&who) {
+        Some(report) => !report.network.lacks_ipv4 && !report.network.lacks_ipv6,
+        // Nothing from the other side reaches this member. To stay alive, it must connect with that side's version.
+        None => analysis.member(who).status == Status::Alive && !connected.contains(&who),
+    };
+    let involved = ends(failed);
+    let [v4_can_switch, v6_can_switch] = [false, true].map(|v6| {
+        let side = involved.iter().filter(|who| is_v6(**who) == v6);
+        2 * side.clone().filter(|who| has_both(**who)).count() > side.count()
+    });
+    if v4_can_switch != v6_can_switch {
+        return v6_can_switch;
+    }
+    let v6 = analysis.present().filter(|(who, _)| is_v6(*who)).count();
+    match (2 * v6).cmp(&analysis.present().count()) {
+        // The originator's side has both versions if its connections to the other side succeed.
+        Ordering::Equal => is_v6(analysis.originator) != connected.is_empty(),
+        order => order.is_lt(),
     }
 }

@@ -8,6 +8,7 @@ use quickcheck_macros::quickcheck;
 use super::*;
 use crate::{Status, Time};
 
+mod families;
 mod groups;
 
 /// Evidence of a cluster in which all is well but for what a test changes.
@@ -375,22 +376,6 @@ fn a_loopback_address_is_a_fault_unless_all_run_on_one_host() {
         scenario.member(index, |it| it.addr.set_ip([127, 0, 1, index as u8].into()))
     };
     (0..4).fold(cut_off(1, StreamTrial::Refused), local).assert_findings(&[("down", "b")]);
-}
-
-#[test]
-fn the_rarer_address_family_is_at_fault() {
-    let v6 = at("[fd00::1]:7946");
-    let scenario = |who| cut_off(who, StreamTrial::Silent).member(who, &v6);
-    scenario(0)
-        .edit_report(0, |said| said.network.lacks_ipv4 = true)
-        .assert_findings(&[("address-family", "a")]);
-    scenario(2)
-        .edit_report(0, |said| said.network.lacks_ipv6 = true)
-        .assert_findings(&[("address-family", "c")]);
-    cut_off(2, StreamTrial::Answered).member(2, &v6).assert_findings(&[("address-family", "c")]);
-    // All hosts have both families.
-    Scenario::of(4).member(2, &v6).assert_findings(&[]);
-    scenario(2).assert_findings(&[("unreachable", "c")]);
 }
 
 fn refuses(why: Mismatch, sources: &[SocketAddr]) -> impl Fn(&mut MemberReport) {
