@@ -113,8 +113,15 @@ struct Found {
 
 /// The address that other members should use, of one interface or of all.
 pub(crate) fn best_address(listening: IpAddr, interface: Option<&str>) -> Option<IpAddr> {
+    best_address_among(listening, |entry| interface.is_none_or(|name| entry.name == name))
+}
+
+pub(crate) fn best_address_among(
+    listening: IpAddr,
+    is_eligible: impl Fn(&if_addrs::Interface) -> bool,
+) -> Option<IpAddr> {
     let mut all = if_addrs::get_if_addrs().ok()?;
-    all.retain(|entry| interface.is_none_or(|name| entry.name == name));
+    all.retain(is_eligible);
     let all: Vec<Found> =
         all.iter().map(|entry| Found { ip: entry.ip(), is_inner: os::is_bridge_or_down(entry) }).collect();
     choose(&all, listening, default_route_source())
@@ -142,7 +149,7 @@ pub(crate) fn is_link_local(ip: &IpAddr) -> bool {
 }
 
 /// The source address of packets to the world. Connecting a UDP socket sends nothing.
-fn default_route_source() -> Option<IpAddr> {
+pub(crate) fn default_route_source() -> Option<IpAddr> {
     let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).ok()?;
     // TEST-NET-1 (RFC 5737): routed like any public address, never assigned.
     socket.connect((Ipv4Addr::new(192, 0, 2, 1), 9)).ok()?;

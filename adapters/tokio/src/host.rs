@@ -1,26 +1,26 @@
 //! Follows the addresses of the host, which may change while a node runs, as with DHCP.
 
 use std::net::{IpAddr, SocketAddr};
-use std::time::Duration;
 
 use tidings_core::Time;
 use tidings_core::diagnosis::HostNetwork;
 
-use crate::bind::{best_address, is_link_local};
+use crate::bind::{best_address, best_address_among, is_link_local};
 use crate::error::SpawnError;
-
-/// Time between two checks of the host's addresses.
-const INTERVAL: Duration = Duration::from_secs(3);
+use crate::follow::{AddressFollower, AddressSelector};
+use crate::options::Options;
 
 /// What the node does when the host loses its address.
 #[derive(Debug)]
-pub(crate) enum Follow {
+enum Follow {
     /// It waits: the configuration names the address.
     Nothing,
     /// It listens on all addresses, and advertises another one.
     Host,
     /// It moves its sockets to the new address of this interface.
     Interface(String),
+    /// It uses the next address that the application's rule selects.
+    Selected(AddressFollower),
 }
 
 /// What has happened to the address that the node uses.
@@ -36,24 +36,49 @@ pub(crate) enum Change {
 #[derive(Debug)]
 pub(crate) struct Host {
     follow: Follow,
+    /// Follows an advertised address that differs from the one specific address that the node listens on.
+    separate_advertised: Option<AddressFollower>,
     listening: SocketAddr,
     advertised: SocketAddr,
     /// The interface that had the address at the start; `None`: loopback, or an address of a NAT.
     home: Option<String>,
+    /// The address that the host had to have at the start.
+    first: IpAddr,
     is_lost: bool,
     next_check: Time,
 }
 
 impl Host {
-    pub(crate) fn new(follow: Follow, listening: SocketAddr, advertised: SocketAddr) -> Host {
+    /// `is_detected`: the configuration names no address to advertise.
+    pub(crate) fn new(
+        options: &Options,
+        listening: SocketAddr,
+        advertised: SocketAddr,
+        is_detected: bool,
+    ) -> Host {
+        let follower = |addr: SocketAddr, selector: &Option<AddressSelector>| {
+            selector.clone().map(|selector| AddressFollower::new(addr.ip(), selector))
+        };
+        let mut of_advertised = follower(advertised, &options.advertise_selector);
+        let follow = match (listening.ip().is_unspecified(), &options.interface) {
+            (true, _) if is_detected => Follow::Host,
+            (true, _) => of_advertised.take().map_or(Follow::Nothing, Follow::Selected),
+            (false, Some(name)) => Follow::Interface(name.clone()),
+            (false, None) => {
+                follower(listening, &options.bind_selector).map_or(Follow::Nothing, Follow::Selected)
+            }
+        };
         let mut host = Host {
             follow,
+            separate_advertised: of_advertised.filter(|_| advertised.ip() != listening.ip()),
             listening,
             advertised,
             home: None,
+            first: advertised.ip(),
             is_lost: false,
-            next_check: Time::ZERO + INTERVAL,
+            next_check: Time::ZERO + AddressFollower::INTERVAL,
         };
+        host.first = host.ip();
         if !host.ip().is_loopback() {
             let all = if_addrs::get_if_addrs().unwrap_or_default();
             host.home = all.into_iter().find(|it| it.ip() == host.ip()).map(|it| it.name);
@@ -72,18 +97,35 @@ impl Host {
         now: Time,
         listen: impl FnOnce(SocketAddr) -> Result<(), SpawnError>,
     ) -> Option<Change> {
-        if now < self.next_check || self.home.is_none() {
+        if now < self.next_check {
             return None;
         }
-        self.next_check = now + INTERVAL;
+        self.next_check = now + AddressFollower::INTERVAL;
+        if let Some(follower) = &mut self.separate_advertised
+            && let Some(next) = follower.successor(now, self.advertised.ip(), &[])
+        {
+            self.advertised.set_ip(next);
+            // The sockets may have to move too.
+            self.next_check = now;
+            return Some(Change::Moved(self.advertised));
+        }
+        let home = self.home.as_ref()?;
         let (ip, all) = (self.ip(), if_addrs::get_if_addrs().ok()?);
         let interface = all.iter().find(|it| it.ip() == ip).map(|it| &it.name);
-        // Between two DHCP leases the node may have moved to whatever was left, such as a bridge of containers.
-        let next = match &self.follow {
-            _ if interface == self.home.as_ref() => None,
+        // Between two DHCP leases the node may have moved to whatever was left, such as a bridge of containers, or an
+        // address of the other IP version.
+        let is_like_first = |ip: IpAddr| ip.is_ipv4() == self.first.is_ipv4();
+        let like_first =
+            |name: &str| best_address_among(self.first, |it| it.name == name && is_like_first(it.ip()));
+        let next = match &mut self.follow {
+            Follow::Selected(follower) => follower.successor(now, ip, &[]),
+            _ if interface == Some(home) && is_like_first(ip) => None,
             Follow::Nothing => None,
-            Follow::Interface(name) => best_address(self.listening.ip(), Some(name)),
-            Follow::Host => best_address(self.listening.ip(), self.home.as_deref())
+            Follow::Interface(name) => {
+                like_first(name).or_else(|| best_address(self.listening.ip(), Some(name)))
+            }
+            Follow::Host => like_first(home)
+                .or_else(|| best_address(self.listening.ip(), Some(home)))
                 .or_else(|| best_address(self.listening.ip(), None)),
         };
         if let Some(next) = next.filter(|next| *next != ip)

@@ -94,6 +94,7 @@ mod error;
 mod events;
 #[doc(hidden)]
 pub mod files;
+mod follow;
 mod handle;
 mod host;
 pub mod memory;
@@ -122,6 +123,8 @@ pub use crate::actor::ActorHandle;
 pub use crate::checks::{CheckReply, CheckRequest};
 pub use crate::error::{Error, SpawnError};
 pub use crate::events::{Events, Notice, QueryItem, QueryStream};
+#[doc(hidden)]
+pub use crate::follow::{AddressFollower, AddressSelector};
 pub use crate::handle::properties::{PropertyChange, PropertyWatch};
 pub use crate::handle::{Handle, Joined};
 pub use crate::metrics::SocketMetrics;

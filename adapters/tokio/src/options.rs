@@ -8,6 +8,7 @@ use tidings_core::Restored;
 use tokio::sync::mpsc;
 
 use crate::checks::CheckRequest;
+use crate::follow::AddressSelector;
 use crate::persist::PersistRequest;
 use crate::requests::MemberRequest;
 use crate::resolve::CustomLookup;
@@ -81,6 +82,12 @@ pub struct Options {
     pub actor_storage: Option<PathBuf>,
     #[doc(hidden)]
     pub custom_lookup: Option<Arc<dyn CustomLookup>>,
+    /// Selects another address to listen on, if the host loses the present one.
+    #[doc(hidden)]
+    pub bind_selector: Option<AddressSelector>,
+    /// The same for the advertised address, unless the node listens on exactly that address.
+    #[doc(hidden)]
+    pub advertise_selector: Option<AddressSelector>,
 }
 
 impl Default for Options {
@@ -99,6 +106,8 @@ impl Default for Options {
             requests: None,
             actor_storage: None,
             custom_lookup: None,
+            bind_selector: None,
+            advertise_selector: None,
         }
     }
 }

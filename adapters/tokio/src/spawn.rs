@@ -19,7 +19,7 @@ use crate::error::SpawnError;
 use crate::events::{Events, Publisher};
 use crate::handle::Handle;
 use crate::handle::changes::ChangeNotifier;
-use crate::host::{Follow, Host};
+use crate::host::Host;
 use crate::metrics::Counters;
 use crate::options::Options;
 use crate::persist::Records;
@@ -220,14 +220,10 @@ fn listen<R: Runtime>(
     options: &Options,
 ) -> Result<(Bound<R>, Option<Host>), SpawnError> {
     let sockets = runtime.bind(options.bind.unwrap_or(config.advertise))?;
-    let follow = match (sockets.local.ip().is_unspecified(), &options.interface) {
-        (true, _) if config.advertise.ip().is_unspecified() => Follow::Host,
-        (false, Some(name)) => Follow::Interface(name.clone()),
-        _ => Follow::Nothing,
-    };
+    let is_detected = config.advertise.ip().is_unspecified();
     complete_advertise(config, sockets.local)?;
     config.port = sockets.local.port();
-    let host = sockets.is_system.then(|| Host::new(follow, sockets.local, config.advertise));
+    let host = sockets.is_system.then(|| Host::new(options, sockets.local, config.advertise, is_detected));
     Ok((sockets, host))
 }
 

@@ -12,7 +12,7 @@ use super::net;
 use super::settings::row;
 use super::settings::values::Settings;
 
-const DNS_PORT: u16 = 8600;
+pub(super) const DNS_PORT: u16 = 8600;
 const RECURSOR_PORT: u16 = 53;
 /// Leaves room for service names within the 255 bytes of a DNS name.
 const DOMAIN_MAX: usize = 128;

@@ -14,8 +14,8 @@ use super::net;
 use super::settings::row;
 use super::settings::values::Settings;
 
-const HTTP_PORT: u16 = 8500;
-const HTTPS_PORT: u16 = 8501;
+pub(super) const HTTP_PORT: u16 = 8500;
+pub(super) const HTTPS_PORT: u16 = 8501;
 const REST_PORT: u16 = 8341;
 
 /// Configuration of the HTTP server.
@@ -61,6 +61,20 @@ impl HttpConfig {
             None => all.push(Endpoint::Http(self.addr)),
         }
         all
+    }
+
+    /// Replaces one of the server's TCP addresses.
+    pub(super) fn move_listener(&mut self, from: SocketAddr, to: SocketAddr) {
+        let mut all = self.endpoints();
+        for endpoint in &mut all {
+            if let Endpoint::Http(addr) | Endpoint::Https(addr) = endpoint
+                && *addr == from
+            {
+                *addr = to;
+            }
+        }
+        self.addr = all.first().and_then(Endpoint::tcp_addr).unwrap_or(self.addr);
+        self.rules = std::mem::take(&mut self.rules).with_endpoints(all);
     }
 
     /// Whether `http_addr` serves TLS, which it does if there is a certificate but no `https_addr`.

@@ -27,6 +27,7 @@ use super::settings::row;
 use super::settings::sections::ConsulMode;
 use super::settings::values::Settings;
 use super::store_tls::{self, Part};
+use super::template::AddressOrigins;
 use super::wan::WanConfig;
 use crate::handlers::watch::WatchConfig;
 
@@ -120,6 +121,9 @@ pub struct RegistryConfig {
     pub node_meta: BTreeMap<String, String>,
     /// Watches in Consul's format.
     pub watches: Vec<WatchConfig>,
+    /// Where the agent's addresses came from, including those of gossip and RPC.
+    #[doc(hidden)]
+    pub origins: AddressOrigins,
 }
 
 impl RegistryConfig {
@@ -148,9 +152,10 @@ impl RegistryConfig {
         check_meta(&meta)
             .map_err(|what| format!("Invalid node metadata: {what}"))
             .map_err(ConfigError::setting("node_meta"))?;
+        let origins = AddressOrigins::new(settings);
         let mut config = RegistryConfig {
             access: AccessConfig::new(settings)?,
-            wan: WanConfig::new(settings)?,
+            wan: WanConfig::new(settings, &origins)?,
             http: listeners::http(settings)?,
             rest: listeners::rest(settings)?,
             dns: DnsConfig::new(settings)?,
@@ -172,6 +177,7 @@ impl RegistryConfig {
             defines: !settings.definitions.is_empty(),
             node_meta: settings.node_meta.clone(),
             watches: settings.watches.clone(),
+            origins,
         };
         let part = config
             .store
@@ -313,6 +319,19 @@ impl RegistryConfig {
         let http = self.http_endpoints().into_iter().filter_map(|it| Some((it.key(), it.tcp_addr()?)));
         let rest = self.rest.iter().map(|rest| ("rest_addr", rest.addr));
         http.chain(rest).chain(self.dns_addrs().into_iter().map(|addr| ("dns_addr", addr))).collect()
+    }
+
+    /// Replaces one of the [`tcp_addrs`](Self::tcp_addrs).
+    #[doc(hidden)]
+    pub fn move_listener(&mut self, from: SocketAddr, to: SocketAddr) {
+        if let Some(http) = &mut self.http {
+            http.move_listener(from, to);
+        }
+        let (rest, dns) =
+            (self.rest.iter_mut().map(|it| &mut it.addr), self.dns.iter_mut().map(|it| &mut it.addr));
+        for addr in rest.chain(dns).chain(&mut self.more_dns_addrs).filter(|addr| **addr == from) {
+            *addr = to;
+        }
     }
 
     /// Applies this to the core's configuration. Generation and node ID are set at start.

@@ -4,6 +4,7 @@
 //! Only the host's own interfaces and routing table are read. Nothing is sent over the network.
 
 mod error;
+mod followed;
 mod host;
 mod parse;
 mod steps;
@@ -18,6 +19,7 @@ use tidings_agent_runtime::util::errors::reason;
 use tidings_client::socket_path;
 
 pub(crate) use self::error::TemplateError;
+pub use self::followed::{AddressOrigins, AddressTemplate};
 pub(super) use self::host::{HostAddress, Up, is_link_local};
 use self::parse::Pipeline;
 
@@ -142,17 +144,21 @@ impl Template {
         selected.pop().ok_or_else(|| self.no_address(addresses))
     }
 
-    fn select(&self, addresses: &[HostAddress]) -> Vec<String> {
+    fn select_ips(&self, addresses: &[HostAddress]) -> Vec<IpAddr> {
         let mut list: Vec<&HostAddress> = addresses.iter().collect();
         for step in &self.pipeline.steps {
             step.apply(&mut list);
         }
+        list.into_iter().map(|it| it.ip).collect()
+    }
+
+    fn select(&self, addresses: &[HostAddress]) -> Vec<String> {
         let port = self.port.map(|port| format!(":{port}")).unwrap_or_default();
-        let format = |address: &HostAddress| match address.ip {
+        let format = |ip| match ip {
             IpAddr::V4(ip) => format!("{ip}{port}"),
             IpAddr::V6(ip) => format!("[{ip}]{port}"),
         };
-        list.into_iter().map(format).collect()
+        self.select_ips(addresses).into_iter().map(format).collect()
     }
 
     fn no_address(&self, addresses: &[HostAddress]) -> TemplateError {

@@ -10,6 +10,7 @@ use tidings_core::registry::service::Meta;
 use super::error::ConfigError;
 use super::seeds::SeedList;
 use super::settings::values::Settings;
+use super::template::{AddressOrigins, AddressTemplate};
 use super::{keys, net};
 
 /// The port of the WAN pool, as in Consul.
@@ -21,7 +22,8 @@ pub struct WanConfig {
     #[doc(hidden)]
     pub gateway: Option<GatewayConfig>,
     /// The `wan` address of this node in the catalog.
-    address: Option<IpAddr>,
+    #[doc(hidden)]
+    pub address: Option<IpAddr>,
     #[doc(hidden)]
     pub translates: bool,
 }
@@ -30,6 +32,8 @@ pub struct WanConfig {
 pub struct GatewayConfig {
     pub bind: SocketAddr,
     pub advertise: SocketAddr,
+    pub bind_template: Option<AddressTemplate>,
+    pub advertise_template: Option<AddressTemplate>,
     pub seeds: Vec<String>,
     keys: Vec<Bytes>,
 }
@@ -37,7 +41,7 @@ pub struct GatewayConfig {
 impl WanConfig {
     /// # Errors
     /// The first invalid setting.
-    pub(super) fn new(settings: &Settings) -> Result<WanConfig, ConfigError> {
+    pub(super) fn new(settings: &Settings, origins: &AddressOrigins) -> Result<WanConfig, ConfigError> {
         let wan = &settings.wan;
         let address = |key, text: &str, port| {
             let addr =
@@ -48,7 +52,7 @@ impl WanConfig {
         let bind = address("wan_bind", &wan.bind, PORT)?;
         let advertise = address("wan_advertise", &wan.advertise, bind.map_or(PORT, |bind| bind.port()))?;
         let gateway = match bind {
-            Some(bind) => Some(GatewayConfig::new(settings, bind, advertise.unwrap_or(bind))?),
+            Some(bind) => Some(GatewayConfig::new(settings, origins, bind, advertise.unwrap_or(bind))?),
             None if wan.join.is_empty() && wan.keys.is_empty() => None,
             None => {
                 let key = if wan.join.is_empty() { "wan_encrypt" } else { "wan_join" };
@@ -64,7 +68,8 @@ impl WanConfig {
     }
 
     /// The tagged addresses of this agent's node.
-    pub(super) fn tagged_addresses(&self) -> Meta {
+    #[doc(hidden)]
+    pub fn tagged_addresses(&self) -> Meta {
         let Some(address) = self.address else { return Meta::default() };
         let family = if address.is_ipv4() { "wan_ipv4" } else { "wan_ipv6" };
         ["wan", family].map(|name| (name.into(), address.to_string().into())).into()
@@ -72,7 +77,12 @@ impl WanConfig {
 }
 
 impl GatewayConfig {
-    fn new(settings: &Settings, bind: SocketAddr, advertise: SocketAddr) -> Result<Self, ConfigError> {
+    fn new(
+        settings: &Settings,
+        origins: &AddressOrigins,
+        bind: SocketAddr,
+        advertise: SocketAddr,
+    ) -> Result<Self, ConfigError> {
         let wrong = |key, reason: String| ConfigError::Setting { key, reason };
         let key = |text: &String| match keys::decode_key(text) {
             Ok(key) if keys::has_key_size(&key) => Ok(key),
@@ -105,7 +115,9 @@ impl GatewayConfig {
             return Err(wrong("wan_bind", reason.to_owned()));
         }
         let seeds = SeedList::of_setting("wan_join", &settings.wan.join).valid;
-        Ok(GatewayConfig { bind, advertise, seeds, keys })
+        let bind_template = origins.template("wan_bind", bind).cloned();
+        let advertise_template = origins.template("wan_advertise", advertise).cloned();
+        Ok(GatewayConfig { bind, advertise, bind_template, advertise_template, seeds, keys })
     }
 
     /// A warning if the WAN pool shares a key with the cluster's keyring. It is not an error, because `tidings keys`

@@ -37,20 +37,17 @@ async fn main(Launch { flags, log, signals, .. }: Launch) {
     let settings = flags.read().unwrap();
     let mut config = resolve(&settings, &mut |_| {}).unwrap();
     config.load_files(&mut |_| {}).unwrap();
-    let agent = match Agent::start_on(None, false, &config, log.clone()).await {
+    let agent = match Agent::start_on(false, &config, log.clone()).await {
         Ok(agent) => agent,
         Err(error) => return log.error("agent", format_args!("{error}")),
     };
-    let (live, applied_meta) = (config.live.clone(), Some(settings.node_meta.clone()));
     let main_loop = MainLoop {
         flags: &flags,
         outputs: &OUTPUTS,
         log,
-        live,
+        live: config.live.clone(),
         config: &config,
         settings,
-        applied_meta,
-        served: config.registry.clone(),
     };
     main_loop.run_until_exit(agent, &mut Signals::Simulated(signals)).await;
 }

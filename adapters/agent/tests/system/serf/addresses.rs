@@ -7,27 +7,53 @@ use tidings_test_support::process::Process;
 use crate::serf::harness::wait_until;
 use crate::serf::network::Network;
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_tidings");
-const JOIN: &str = "-retry-join=10.77.0.1";
+pub(super) const PROGRAM: &str = env!("CARGO_BIN_EXE_tidings");
+pub(super) const JOIN: &str = "-retry-join=10.77.0.1";
 
 fn spawn(network: &Network, host: &str, flags: &[&str]) -> Process {
     Process::spawn(network.on(host, PROGRAM).args(["agent", "-node", host]).args(flags))
 }
 
-fn start(network: &Network, host: &str, flags: &[&str]) -> Process {
+pub(super) fn start(network: &Network, host: &str, flags: &[&str]) -> Process {
     let agent = spawn(network, host, flags);
     agent.wait_for("Log data will now stream", 1);
     agent
 }
 
-/// Runs `ip addr CHANGE dev eth0`.
-fn ip_addr(network: &Network, host: &str, change: &str) {
-    assert!(
-        network.on(host, "ip").args(format!("addr {change} dev eth0").split(' ')).status().unwrap().success()
-    );
+/// Runs a shell script on a host, and returns what it prints. `tidings` is the program under test.
+pub(super) fn try_run(network: &Network, host: &str, script: &str) -> Result<String, String> {
+    let script = format!("exec 2>&1; tidings() {{ \"$0\" \"$@\"; }}; {script}");
+    let output = network.on(host, "sh").args(["-ec", &script, PROGRAM]).output().unwrap();
+    let printed = String::from_utf8(output.stdout).unwrap();
+    if output.status.success() { Ok(printed) } else { Err(printed) }
 }
 
-fn wait_until_alive_at(network: &Network, addr: &str) {
+#[track_caller]
+pub(super) fn run(network: &Network, host: &str, script: &str) -> String {
+    try_run(network, host, script).unwrap()
+}
+
+/// Repeats a script until it succeeds, and prints `expected`.
+pub(super) fn wait_for_output(network: &Network, host: &str, script: &str, expected: &str) {
+    wait_until(&format!("{expected} from {script}"), || {
+        try_run(network, host, script)
+            .and_then(|printed| if printed.contains(expected) { Ok(()) } else { Err(printed) })
+    });
+}
+
+/// Runs `ip addr CHANGE dev eth0`.
+pub(super) fn ip_addr(network: &Network, host: &str, change: &str) {
+    run(network, host, &format!("ip addr {change} dev eth0"));
+}
+
+/// Gives a host an interface that leads to no other host.
+pub(super) fn add_interface(network: &Network, host: &str, name: &str, address: &str) {
+    let add = format!("ip link add {name} up type veth peer name peer; ip link set peer up");
+    run(network, host, &format!("{add}; ip addr add {address} dev {name}"));
+    wait_for_output(network, host, &format!("ip link show {name}"), "state UP");
+}
+
+pub(super) fn wait_until_alive_at(network: &Network, addr: &str) {
     wait_until(addr, || {
         let output = network.on("a", PROGRAM).args(["members", "-status=alive"]).output().unwrap();
         let members = String::from_utf8(output.stdout).unwrap();
@@ -83,6 +109,18 @@ fn a_host_that_had_no_address_for_long_does_not_wait_for_the_reconnect_interval(
 }
 
 #[test]
+fn a_dual_stack_host_returns_to_its_ip_version_after_a_time_without_it() {
+    let Some(network) = Network::build("version") else { return };
+    ip_addr(&network, "b", "add fd77::2/64 nodad");
+    let _a = start(&network, "a", &[]);
+    let b = start(&network, "b", &["-join=10.77.0.1", "-bind=[::]"]);
+    ip_addr(&network, "b", "del 10.77.0.2/24");
+    b.wait_for("now advertising [fd77::2]:7946", 1);
+    ip_addr(&network, "b", "add 10.77.0.22/24");
+    wait_until_alive_at(&network, "10.77.0.22:7946");
+}
+
+#[test]
 fn the_loss_of_a_configured_address_is_logged_and_diagnosed() {
     let Some(network) = Network::build("lost") else { return };
     let _a = start(&network, "a", &[]);
@@ -106,5 +144,20 @@ fn both_sides_blame_the_host_that_advertises_a_wrong_address() {
         ];
         network.wait_for_findings("c", flag, &[found]);
         network.wait_for_findings("a", flag, &[found]);
+    }
+}
+
+#[test]
+fn both_sides_blame_the_dual_stack_clients_of_an_ipv6_only_server() {
+    let Some(network) = Network::build("family") else { return };
+    ip_addr(&network, "a", "del 10.77.0.1/24");
+    for (host, address) in [("a", "fd77::1"), ("b", "fd77::2"), ("c", "fd77::3")] {
+        ip_addr(&network, host, &format!("add {address}/64 nodad"));
+    }
+    let mut agents = vec![start(&network, "a", &["-bind=[::]"])];
+    for (client, found) in [("b", "address-family b"), ("c", "address-family b c")] {
+        agents.push(start(&network, client, &["-join=fd77::1"]));
+        network.wait_for_findings(client, "on the client", &[found]);
+        network.wait_for_findings("a", "on the server", &[found]);
     }
 }

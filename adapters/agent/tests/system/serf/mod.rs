@@ -27,4 +27,5 @@ mod recorded_snapshots;
 mod removal;
 mod replaced;
 mod services;
+mod templates;
 mod walk_through;

@@ -110,8 +110,8 @@ impl Blued {
                 }
             }
             // Only a TCP address is useful to a remote caller.
-            Event::Query(query) if &*query.name == RPC_ADDR && self.0.rpc_addr.port() != 0 => {
-                let answer = reachable(self.0.rpc_addr, self.0.control.node().advertised());
+            Event::Query(query) if &*query.name == RPC_ADDR && self.rpc_addr().port() != 0 => {
+                let answer = reachable(self.rpc_addr(), self.0.control.node().advertised());
                 // The query is over, or a script has answered it.
                 let _ = self.0.control.node().respond(query.id, answer.to_string()).await;
             }

@@ -41,6 +41,7 @@ use tidings_agent_member::persist::data_dir::APPS;
 use tidings_agent_runtime::task;
 use tidings_agent_runtime::util::errors::ListenError;
 use tidings_agent_runtime::util::listen;
+use tidings_agent_runtime::util::mutex::lock;
 use tidings_agent_runtime::util::socket::Listener;
 use tidings_agent_web::{Limits, Style, serve};
 use tidings_client::protocol::Router;
@@ -89,7 +90,7 @@ struct Inner {
     directory: LiveCatalog,
     config: RestConfig,
     /// The agent's RPC address, which Blued agents query.
-    rpc_addr: SocketAddr,
+    rpc_addr: std::sync::Mutex<SocketAddr>,
     apps: Apps,
     file: AppFile,
     routers: Routers,
@@ -131,12 +132,20 @@ impl Blued {
             routers: Routers::new(directory.clone()),
             directory,
             config,
-            rpc_addr,
+            rpc_addr: rpc_addr.into(),
             apps: Apps::default(),
             file: AppFile::default(),
             address_locks: [const { Mutex::const_new(()) }; ADDRESS_LOCKS],
             sooner: Notify::new(),
         }))
+    }
+
+    pub(crate) fn set_rpc_addr(&self, addr: SocketAddr) {
+        *lock(&self.0.rpc_addr) = addr;
+    }
+
+    fn rpc_addr(&self) -> SocketAddr {
+        *lock(&self.0.rpc_addr)
     }
 
     /// Like [`Blued::over`], from separate fields.
@@ -402,7 +411,9 @@ impl Bound {
 pub struct Rest {
     blued: Blued,
     addr: SocketAddr,
-    tasks: [JoinHandle<()>; 3],
+    limits: Limits,
+    tasks: [JoinHandle<()>; 2],
+    acceptor: std::sync::Mutex<JoinHandle<()>>,
 }
 
 impl Rest {
@@ -416,15 +427,18 @@ impl Rest {
     pub fn start(listener: TcpListener, blued: Blued, limits: Limits) -> io::Result<Rest> {
         let addr = listener.local_addr()?;
         let events = blued.0.control.node().subscribe();
-        let tasks = [
-            task::spawn(blued.clone().listen(events)),
-            task::spawn(blued.clone().sweep()),
-            serve(Listener::Tcp(listener), Arc::new(blued.clone()), limits, Style { pretty: false }, None),
-        ];
-        Ok(Rest { blued, addr, tasks })
+        let tasks = [task::spawn(blued.clone().listen(events)), task::spawn(blued.clone().sweep())];
+        let acceptor = accept(Listener::Tcp(listener), &blued, limits).into();
+        Ok(Rest { blued, addr, limits, tasks, acceptor })
     }
 
-    /// The bound address.
+    /// Serves this listener instead of the present one.
+    #[doc(hidden)]
+    pub fn listen_on(&self, listener: Listener) {
+        std::mem::replace(&mut *lock(&self.acceptor), accept(listener, &self.blued, self.limits)).abort();
+    }
+
+    /// The bound address at startup.
     #[must_use]
     pub const fn addr(&self) -> SocketAddr {
         self.addr
@@ -440,5 +454,10 @@ impl Rest {
 impl Drop for Rest {
     fn drop(&mut self) {
         self.tasks.iter().for_each(JoinHandle::abort);
+        lock(&self.acceptor).abort();
     }
+}
+
+fn accept(listener: Listener, blued: &Blued, limits: Limits) -> JoinHandle<()> {
+    serve(listener, Arc::new(blued.clone()), limits, Style { pretty: false }, None)
 }

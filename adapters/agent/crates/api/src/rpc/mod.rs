@@ -10,7 +10,7 @@ mod records;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use tidings_agent_config::handlers::filter::EventScript;
@@ -20,6 +20,7 @@ use tidings_agent_runtime::log::{Level, RateLimitedLog};
 use tidings_agent_runtime::task;
 use tidings_agent_runtime::util::clients::Clients;
 use tidings_agent_runtime::util::listen::{NOWHERE, RpcListener};
+use tidings_agent_runtime::util::mutex::lock;
 use tidings_agent_runtime::util::socket::Listener;
 use tidings_agent_runtime::util::text::constant_time_eq;
 use tokio::sync::{mpsc, watch};
@@ -92,8 +93,8 @@ impl Shared {
 pub struct Server {
     shared: Arc<Shared>,
     /// `None`: it is switched off.
-    acceptor: Option<JoinHandle<()>>,
-    local_addr: SocketAddr,
+    acceptor: Mutex<Option<JoinHandle<()>>>,
+    local_addr: Mutex<SocketAddr>,
 }
 
 impl Server {
@@ -138,13 +139,26 @@ impl Server {
             process,
         });
         let acceptor = listener.map(|listener| task::spawn(accept(listener, Arc::clone(&shared))));
-        Ok(Server { shared, acceptor, local_addr })
+        Ok(Server { shared, acceptor: Mutex::new(acceptor), local_addr: Mutex::new(local_addr) })
+    }
+
+    /// Accepts clients on this listener instead of the present one.
+    #[doc(hidden)]
+    pub fn listen_on(&self, listener: Listener) -> io::Result<()> {
+        let addr = listener.local_addr()?;
+        *lock(&self.local_addr) = addr;
+        if let Some(blued) = &self.shared.blued {
+            blued.set_rpc_addr(addr);
+        }
+        let next = task::spawn(accept(listener, Arc::clone(&self.shared)));
+        lock(&self.acceptor).replace(next).iter().for_each(JoinHandle::abort);
+        Ok(())
     }
 
     /// The bound address; port 0 for a Unix socket, or if RPC is off.
     #[must_use]
     pub fn local_addr(&self) -> SocketAddr {
-        self.local_addr
+        *lock(&self.local_addr)
     }
 
     /// Whether clients must authenticate.
@@ -181,7 +195,7 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        self.acceptor.iter().for_each(JoinHandle::abort);
+        lock(&self.acceptor).iter().for_each(JoinHandle::abort);
         self.shared.closing.send_replace(true);
     }
 }

@@ -16,8 +16,9 @@ use crate::{net, seeds};
 impl Translator<'_> {
     pub(super) fn gossip_addresses(&mut self) {
         let default = if self.is_dev { "127.0.0.1" } else { "0.0.0.0" };
-        let host =
-            |values: &Values, key| only_address(values.first_text(&[key, "bind_addr"]).unwrap_or(default));
+        let given =
+            |values: &Values, key| values.first_text(&[key, "bind_addr"]).unwrap_or(default).to_owned();
+        let host = |values: &Values, key| only_address(&given(values, key));
         let Some(port) = self.port("ports.serf_lan", 8301) else {
             return self
                 .problems
@@ -27,13 +28,25 @@ impl Translator<'_> {
         let hosts = [self.as_in_consul(&host(self.consul, "serf_lan"))];
         let before = self.released.map(|it| addresses("bind", &[host(it, "serf_lan")], Some(port), &overlay));
         self.listen("bind", addresses("bind", &hosts, Some(port), &overlay), before);
-        if let Some(advertise) =
-            self.ours.text("advertise").map(|text| self.as_in_consul(&only_address(text)))
-        {
+        self.record_templates("bind", &given(self.consul, "serf_lan"), Some(port), &overlay);
+        if let Some(text) = self.ours.text("advertise").map(str::to_owned) {
+            let advertise = self.as_in_consul(&only_address(&text));
             self.ours.set("advertise", advertise);
+            if !self.overlay.has("advertise") {
+                self.mode.templates.extend(templates(&text).map(|it| ("advertise", it.to_owned())));
+            }
         }
         self.lan_seeds(Some(port).filter(|_| !overlay.is_empty()));
-        self.gateway(|values| host(values, "serf_wan"));
+        self.gateway(|values| given(values, "serf_wan"));
+    }
+
+    /// Keeps the templates among Consul's `hosts`, with the ports that [`addresses`] gives their results.
+    fn record_templates(&mut self, key: &'static str, hosts: &str, port: Option<u16>, overlay: &str) {
+        let own_ports =
+            net::split_addresses(overlay).into_iter().filter_map(|it| it.strip_prefix(':')?.parse().ok());
+        for port in port.filter(|_| overlay.is_empty()).into_iter().chain(own_ports) {
+            self.mode.templates.extend(templates(hosts).map(|it| (key, with_port(it, port))));
+        }
     }
 
     /// Expands a template for one address, if our own format would select another.
@@ -77,7 +90,8 @@ impl Translator<'_> {
     }
 
     /// Every Consul server is in the WAN pool. Here that takes a separate key, which only the overlay can supply.
-    fn gateway(&mut self, host: impl Fn(&Values) -> String) {
+    fn gateway(&mut self, given: impl Fn(&Values) -> String) {
+        let host = |values: &Values| only_address(&given(values));
         let seeds = [self.consul.texts("start_join_wan"), self.consul.texts("retry_join_wan")].concat();
         let port = self.port("ports.serf_wan", 8302).filter(|_| self.is_server());
         if self.overlay.has("wan_encrypt") {
@@ -89,6 +103,7 @@ impl Translator<'_> {
             });
             let hosts = [self.as_in_consul(&host(self.consul))];
             self.listen("wan_bind", addresses("wan_bind", &hosts, port, &overlay), before);
+            self.record_templates("wan_bind", &given(self.consul), port, &overlay);
             self.seeds("wan_join", &seeds, port.filter(|_| !overlay.is_empty()));
             self.require_usable_seed("wan_join");
         } else if port.is_some() && !seeds.is_empty() {
@@ -110,16 +125,16 @@ impl Translator<'_> {
 
     pub(super) fn client_addresses(&mut self) {
         let overlay = &mut self.overlay.settings;
-        for (name, default_port, overlay) in [
-            ("http", 8500, take(&mut overlay.http_addr)),
-            ("https", -1, take(&mut overlay.https_addr)),
-            ("dns", 8600, take(&mut overlay.dns.addr)),
+        for (name, key, default_port, overlay) in [
+            ("http", "http_addr", 8500, take(&mut overlay.http_addr)),
+            ("https", "https_addr", -1, take(&mut overlay.https_addr)),
+            ("dns", "dns_addr", 8600, take(&mut overlay.dns.addr)),
         ] {
-            let (key, port_key) = (format!("{name}_addr"), format!("ports.{name}"));
+            let port_key = format!("ports.{name}");
             let port = self.port(&port_key, default_port);
             let of = |hosts: Result<Vec<String>, String>, port: Option<u16>| match port {
                 None if overlay.is_empty() => Ok(Vec::new()),
-                _ => addresses(&key, &hosts?, port, &overlay),
+                _ => addresses(key, &hosts?, port, &overlay),
             };
             let before = self.released.map(|values| {
                 let port = as_port(values.number(&port_key).unwrap_or(default_port));
@@ -130,7 +145,8 @@ impl Translator<'_> {
                 self.problems
                     .push(format!("'{port_key}' cannot be disabled with -dev: use -data-dir instead"));
             }
-            self.listen(&key, now, before);
+            self.listen(key, now, before);
+            self.record_templates(key, client_setting(self.consul, name), port, &overlay);
         }
         if self.ours.text("dns_addr").is_none() && self.ours.0.remove("recursors").is_some() {
             self.mark_unused(&["recursors"]);
@@ -140,7 +156,7 @@ impl Translator<'_> {
     }
 
     /// Resolves `:PORT` for a server that Consul lacks. It has one address, so a loopback address is preferred.
-    fn single_address(&mut self, key: &str, field: fn(&mut Overlay) -> &mut String) {
+    fn single_address(&mut self, key: &'static str, field: fn(&mut Overlay) -> &mut String) {
         if !field(&mut self.overlay).starts_with(':') {
             return;
         }
@@ -153,6 +169,11 @@ impl Translator<'_> {
         });
         let before = self.released.map(|_| Ok(vec![format!("0.0.0.0{overlay}")]));
         self.listen(key, all.map(|all| all.into_iter().take(1).collect()), before);
+        // A literal address in the list may be the one in use, and a reload has to notice when that changes.
+        let hosts = client_setting(self.consul, "http");
+        if net::split_addresses(hosts).into_iter().eq(templates(hosts)) {
+            self.record_templates(key, hosts, None, &overlay);
+        }
     }
 
     /// Returns `None` if the port is disabled.
@@ -201,6 +222,10 @@ fn only_address(host: &str) -> String {
     host.to_owned()
 }
 
+fn templates(hosts: &str) -> impl Iterator<Item = &str> {
+    net::split_addresses(hosts).into_iter().filter(|host| host.contains("{{"))
+}
+
 fn as_port(number: i64) -> Option<u16> {
     u16::try_from(number).ok().filter(|port| *port > 0)
 }
@@ -212,10 +237,13 @@ fn moved<'a>(seeds: &[&'a str], old_port: Option<u16>) -> Vec<&'a str> {
 }
 
 /// The hosts on which Consul serves `http`, `https` or `dns`. An empty `client_addr` means none.
-fn client_hosts(values: &Values, name: &str, up: Up) -> Addresses {
+fn client_setting<'a>(values: &'a Values, name: &str) -> &'a str {
     let default = if values.0.contains_key("client_addr") { "" } else { "127.0.0.1" };
-    let hosts = values.first_text(&[&format!("addresses.{name}"), "client_addr"]).unwrap_or(default);
-    template::expand_all(hosts, up)
+    values.first_text(&[&format!("addresses.{name}"), "client_addr"]).unwrap_or(default)
+}
+
+fn client_hosts(values: &Values, name: &str, up: Up) -> Addresses {
+    template::expand_all(client_setting(values, name), up)
         .map_err(|error| format!("Invalid 'addresses.{name}' or 'client_addr': {error}"))
 }
 

@@ -84,6 +84,11 @@ impl Settings {
     fn is_change_applied(&self, later: &Settings, key: &str) -> bool {
         let (before, after) = (&self.http, &later.http);
         match key {
+            // The agent follows these templates by itself.
+            "bind" | "advertise" | "wan_bind" | "rpc_addr" | "rest_addr" => {
+                self.consul.templates_of(key).next().is_some()
+                    && self.consul.templates_of(key).eq(later.consul.templates_of(key))
+            }
             // With rules these are tokens like the others.
             "http_token" | "rpc_auth" if !later.access.blocks.is_empty() => true,
             "rpc_auth" => !later.rpc_auth.is_empty(),

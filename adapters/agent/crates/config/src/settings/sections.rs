@@ -116,6 +116,8 @@ pub struct ConsulMode {
     /// What the upgrade from 0.4.0 has left unchanged.
     #[doc(hidden)]
     pub suggestions: Vec<Suggestion>,
+    /// Consul's address templates with their ports, by our configuration key. The settings may have only their results.
+    pub(crate) templates: Vec<(&'static str, String)>,
 }
 
 /// The tokens in Consul's `acl-tokens.json` that affect clients.
@@ -163,6 +165,10 @@ pub struct ConsulServer {
 }
 
 impl ConsulMode {
+    pub(crate) fn templates_of<'a>(&'a self, key: &'a str) -> impl Iterator<Item = &'a str> {
+        self.templates.iter().filter(move |(own, _)| *own == key).map(|(_, text)| text.as_str())
+    }
+
     /// A file in the data directory of an agent that has run Consul's configuration.
     pub(crate) const MARKER: &str = "consul-mode";
 }

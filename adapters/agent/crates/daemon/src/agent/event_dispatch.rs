@@ -91,8 +91,9 @@ impl Dispatcher {
                     "agent",
                     format_args!(
                         "This host no longer has the address {ip}: other members cannot reach this agent. If -bind or \
-                         -advertise is set to that address, restore the address or restart the agent with the host's \
-                         new address"
+                         -advertise is fixed to that address, restore the address or restart the agent with the host's \
+                         new one. With a template, -iface or neither flag, the agent moves as soon as the host has a \
+                         suitable address"
                     ),
                 ),
                 Some(Notice::AddressRestored(ip)) => {

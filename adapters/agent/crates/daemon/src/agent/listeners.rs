@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 use tidings_agent_config::{HttpConfig, RegistryConfig};
 use tidings_agent_dns::BoundAddr;
 use tidings_agent_runtime::log::Log;
+use tidings_agent_runtime::util::errors::ListenError;
 use tidings_agent_runtime::util::listen::overlap;
 use tidings_agent_web::{BoundEndpoint, Endpoint};
 
@@ -74,6 +75,17 @@ impl ListenerChange {
             change.dns = Some(bound.map_err(|error| ReloadError::Listen { key: "dns_addr", error })?);
         }
         Ok(change)
+    }
+
+    /// Opens the one address to which an address of `http_addr`, `https_addr` or `dns_addr` moves.
+    pub(super) fn moving(key: &str, to: SocketAddr) -> Result<ListenerChange, ListenError> {
+        let endpoint = match key {
+            "dns_addr" => return Ok(ListenerChange { http: None, dns: Some(vec![BoundAddr::bind(to)?]) }),
+            "https_addr" => Endpoint::Https(to),
+            _ => Endpoint::Http(to),
+        };
+        // Only a socket file has a mode.
+        Ok(ListenerChange { http: Some(vec![endpoint.bind(0)?]), dns: None })
     }
 
     /// Serves the new addresses, closes the removed ones, and records the result in `served`.

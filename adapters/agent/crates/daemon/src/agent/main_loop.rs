@@ -1,13 +1,10 @@
 //! The main loop of the agent's process: signals, reloads and the exit status
 //! (`adapters/agent/docs/process.md#signals-and-exit-status`).
 
-use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::time::Duration;
 
-use tidings_agent_config::{
-    AgentConfig, Flags, RegistryConfig, ReloadableConfig, Settings, StoreConfig, WatchedFiles,
-};
+use tidings_agent_config::{AgentConfig, Flags, ReloadableConfig, Settings, StoreConfig, WatchedFiles};
 use tidings_agent_runtime::log::{Console, Format, Level, Log};
 use tidings_agent_runtime::task;
 
@@ -71,11 +68,7 @@ pub struct MainLoop<'a> {
     pub config: &'a AgentConfig,
     /// The settings at startup, with the `store` and `retry_join` that are in effect.
     pub settings: Settings,
-    /// The `node_meta` that is in effect. It is unknown after a failed update, so that the next reload tries again.
-    pub applied_meta: Option<BTreeMap<String, String>>,
     pub live: ReloadableConfig,
-    /// The configuration at startup, with the addresses that the servers listen on now.
-    pub served: RegistryConfig,
 }
 
 impl MainLoop<'_> {

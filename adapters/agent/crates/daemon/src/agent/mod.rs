@@ -7,12 +7,14 @@
 //! | `reload`, `protections` | applies a changed configuration, or fails if a protection would be left out |
 //! | `auto_reload` | notices changed files |
 //! | `listeners` | changes the addresses of the HTTP and DNS servers at a reload |
+//! | `addresses` | moves listeners when the host loses an address that a template selected |
 //! | `event_dispatch` | delivers the node's events to the log, event handlers and streams |
 //! | `config_services` | registers the services and checks of configuration files |
 //! | `access` | puts policies and tokens in force |
 //! | `metrics`, `telemetry` | collects metrics, and sends them to statsd and statsite |
 
 mod access;
+mod addresses;
 mod auto_reload;
 pub(crate) mod config_services;
 pub(crate) mod error;
@@ -53,8 +55,9 @@ use tidings_agent_runtime::util::listen::{self, RpcListener};
 use tidings_agent_runtime::{env, task, version};
 use tidings_tokio::{Error, Events, Handle, Options};
 use tokio::sync::{Mutex, mpsc, watch};
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, JoinSet};
 
+use self::addresses::Addresses;
 use self::error::{Interface, StartError};
 use self::event_dispatch::Dispatcher;
 use self::parts::{BoundParts, Parts};
@@ -69,12 +72,15 @@ const LAST_EVENTS: Duration = Duration::from_millis(500);
 /// A running agent. Dropping it closes its server; the node lives as long as its handles.
 pub struct Agent {
     control: Control,
-    server: Server,
+    server: Arc<Server>,
     process: Process,
     local: Arc<LocalState>,
     consul: Arc<ConsulState>,
     reloads: Mutex<mpsc::Receiver<ReloadRequest>>,
-    parts: Parts,
+    parts: Arc<Parts>,
+    addresses: Arc<Mutex<Addresses>>,
+    /// Has the only other references to `server` and `parts`. It is aborted on drop.
+    follower: JoinSet<()>,
     federation: Federation,
     handlers: Arc<Handlers>,
     dispatcher: JoinHandle<()>,
@@ -92,25 +98,19 @@ impl Agent {
     /// # Errors
     /// A part failed to start. The others are stopped again.
     pub async fn start(config: &AgentConfig, log: Log) -> Result<Agent, StartError> {
-        Agent::start_on(None, true, config, log).await
+        Agent::start_on(true, config, log).await
     }
 
-    /// As [`start`](Self::start); gossip follows the address of this interface. `is_embedded`: another program runs the
-    /// agent, and has access to its node.
+    /// As [`start`](Self::start). `is_embedded`: another program runs the agent, and has access to its node.
     #[doc(hidden)]
-    pub async fn start_on(
-        interface: Option<String>,
-        is_embedded: bool,
-        config: &AgentConfig,
-        log: Log,
-    ) -> Result<Agent, StartError> {
+    pub async fn start_on(is_embedded: bool, config: &AgentConfig, log: Log) -> Result<Agent, StartError> {
         version::set_commit(COMMIT);
         config.check_core().map_err(StartError::Settings)?;
         log.info("agent", format_args!("Serf agent starting"));
         let mut core = config.core.clone();
         let mut options = Options::default();
         options.bind = Some(config.bind);
-        options.interface = interface;
+        addresses::configure_node(config, &mut options);
         options.custom_lookup = Some(Arc::new(SeedLookup::new(config, &log)));
         let thread = NodeThread::start().map_err(StartError::Thread)?;
         let (parts, members) = BoundParts::build(config, &mut core, &mut options, &thread, &log)?;
@@ -222,6 +222,13 @@ impl Agent {
         let server = Server::start_with(listener, setup, Some(operator))
             .map_err(StartError::listen(Interface::Rpc))?;
         rejoin::spawn(&control, config, members);
+        let (server, parts) = (Arc::new(server), Arc::new(parts));
+        let addresses = Arc::new(Mutex::new(Addresses::new(config, &node, rpc_addr)));
+        let mut follower = JoinSet::new();
+        if !env::is_simulated() {
+            let (parts, server) = (Arc::downgrade(&parts), Arc::downgrade(&server));
+            follower.spawn(task::boxed(addresses::follow(Arc::clone(&addresses), parts, server, node, log)));
+        }
         Ok(Agent {
             control,
             server,
@@ -230,6 +237,8 @@ impl Agent {
             consul,
             reloads,
             parts,
+            addresses,
+            follower,
             federation,
             handlers,
             dispatcher,
@@ -284,7 +293,8 @@ impl Agent {
 
     /// Stops the node and all parts. `left`: the node has left gracefully.
     pub async fn shutdown(self, left: bool) {
-        let Agent { control, server, parts, federation, dispatcher, .. } = self;
+        let Agent { control, server, parts, federation, dispatcher, mut follower, .. } = self;
+        follower.shutdown().await;
         let log = control.log();
         parts.stop_watches();
         if let Some(replica) = parts.replica() {
@@ -304,7 +314,9 @@ impl Agent {
         }
         // A slow reader loses its last events rather than delay the shutdown.
         let _ = tokio::time::timeout(LAST_EVENTS, dispatcher).await;
-        parts.close().await;
+        if let Some(parts) = Arc::into_inner(parts) {
+            parts.close().await;
+        }
         drop(server);
         log.info("agent", format_args!("shutdown complete"));
     }

@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use tidings_agent_api::control_api::examine::local::Unapplied;
 use tidings_agent_api::control_api::revision;
-use tidings_agent_catalog::pairs;
 use tidings_agent_config::{
     ConfigError, EncryptionConfig, Flags, RegistryConfig, ReloadableConfig, Settings, StoreConfig,
     WatchedFiles, seed_host,
@@ -16,8 +15,6 @@ use tidings_agent_runtime::log::Console;
 use tidings_agent_runtime::util::mutex::lock;
 use tidings_agent_runtime::{env, task};
 use tidings_core::Command;
-use tidings_core::registry::command::RegistryCommand;
-use tidings_core::registry::node::NodeInfo;
 
 use super::auto_reload::AutoReload;
 use super::error::ReloadError;
@@ -48,8 +45,6 @@ impl MainLoop<'_> {
     ) -> Result<(), ReloadError> {
         self.outputs.out.headline("Reloading configuration...");
         auto_reload.before_reload().await;
-        let advertised = self.config.core.advertise.ip();
-        let answered_dns = self.served.answers_dns_at(advertised);
         let result = self.apply_all_or_nothing(agent).await;
         // A signal has no response, so `doctor` has to tell.
         *lock(&agent.local.reload_error) = result.as_ref().err().map(ToString::to_string);
@@ -68,14 +63,13 @@ impl MainLoop<'_> {
             // The next reload must report it again.
             live.encryption = self.live.encryption.clone();
         }
-        let answers_dns = self.served.answers_dns_at(advertised);
-        if self.applied_meta.as_ref() != Some(&settings.node_meta) || answers_dns != answered_dns {
-            let result = describe_node(agent, &settings, answers_dns).await;
-            self.applied_meta = result.is_ok().then(|| settings.node_meta.clone());
-            unapplied
-                .ignored
-                .extend(result.err().map(|error| format!("Failed to update 'node_meta': {error}")));
-        }
+        let result = agent
+            .addresses
+            .lock()
+            .await
+            .update_record(agent.control().node(), Some(&settings.node_meta))
+            .await;
+        unapplied.ignored.extend(result.err().map(|error| format!("Failed to update 'node_meta': {error}")));
         unapplied.ignored.extend(settings.zone_warning());
         unapplied.ignored.extend(self.replace_tags(agent, &live, &settings).err());
         for warning in unapplied.warnings(&agent.local) {
@@ -117,9 +111,15 @@ impl MainLoop<'_> {
             .await?;
         let (socket_mode, has_certificates) =
             (self.config.rpc_socket_mode, agent.local.certificates.get().is_some());
-        let listeners =
-            ListenerChange::prepare(&self.served, registry, socket_mode, has_certificates, needs_restart)?;
-        unapplied.extend(protections::of_listeners(agent, &self.served, registry, needs_restart));
+        let mut addresses = agent.addresses.lock().await;
+        let listeners = ListenerChange::prepare(
+            &addresses.served,
+            registry,
+            socket_mode,
+            has_certificates,
+            needs_restart,
+        )?;
+        unapplied.extend(protections::of_listeners(agent, &addresses.served, registry, needs_restart));
         unapplied.extend(protections::of_store(agent, &self.config.registry, registry));
         if !unapplied.is_empty() {
             return Err(ReloadError::Unprotected { keys: next.protections });
@@ -149,7 +149,8 @@ impl MainLoop<'_> {
             self.settings.retry_join.clone_from(&settings.retry_join);
             needs_restart.retain(|key| *key != "retry_join");
         }
-        listeners.commit(&agent.parts, &mut self.served, registry, &self.log).await;
+        listeners.commit(&agent.parts, &mut addresses.served, registry, &self.log).await;
+        addresses.on_reload(&registry.origins);
         match agent.parts.api() {
             Some(api) => api.watches.reload(&registry.watches),
             None if registry.watches.is_empty() => {}
@@ -222,17 +223,6 @@ async fn encrypt(
         Err(error) => unapplied.ignored.push(format!("Failed to update gossip encryption: {error}")),
     }
     changed.is_ok()
-}
-
-async fn describe_node(
-    agent: &Agent,
-    settings: &Settings,
-    answers_dns: bool,
-) -> Result<(), tidings_tokio::Error> {
-    let node = agent.control().node();
-    let Some(info) = node.config().registry.node.as_deref() else { return Ok(()) };
-    let meta = pairs(&Vec::from_iter(settings.node_meta.clone()));
-    node.register(RegistryCommand::DescribeNode(NodeInfo { meta, answers_dns, ..info.clone() })).await
 }
 
 /// Reads files and flags on another thread, because resolving their host names may block.

@@ -4,7 +4,7 @@ use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
-use tidings_agent_config::{AgentConfig, SeedHost, Settings, resolve_with_port, seed_host};
+use tidings_agent_config::{AgentConfig, SeedHost, seed_host};
 use tidings_agent_runtime::log::{Console, Log};
 use tidings_core::Restored;
 use tokio::net::lookup_host;
@@ -147,13 +147,6 @@ fn literal_addresses<'a>(seeds: impl IntoIterator<Item = &'a String>) -> Vec<IpA
         SeedHost::Name(_) | SeedHost::Srv(_) => None,
     };
     seeds.into_iter().filter_map(ip).collect()
-}
-
-/// The interface of `-iface`, unless `-bind` names one of its addresses.
-pub(super) fn followed_interface(settings: &Settings) -> Option<String> {
-    let is_followed = !settings.interface.is_empty()
-        && resolve_with_port(&settings.bind, 0).is_ok_and(|addr| addr.ip().is_unspecified());
-    is_followed.then(|| settings.interface.clone())
 }
 
 /// Logs why this address is advertised, and warns of one that is probably a mistake.

@@ -203,14 +203,13 @@ async fn start_and_run(flags: &Flags, settings: Settings, outputs: &Outputs) -> 
         () = address::prepare_network(&mut config, console) => {}
         _ = termination(&mut signals) => return Ok(signals::exit_status()),
     }
-    let agent =
-        match Agent::start_on(address::followed_interface(&settings), false, &config, log.clone()).await {
-            Ok(agent) => agent,
-            Err(error) => {
-                report(outputs, &error, second::hint(&error, flags, &config).or_else(|| error.hint()));
-                return Ok(1);
-            }
-        };
+    let agent = match Agent::start_on(false, &config, log.clone()).await {
+        Ok(agent) => agent,
+        Err(error) => {
+            report(outputs, &error, second::hint(&error, flags, &config).or_else(|| error.hint()));
+            return Ok(1);
+        }
+    };
     banner::running(console, &config, &agent);
     address::explain(&config, agent.control().node().advertised(), &log);
 
@@ -257,9 +256,7 @@ async fn start_and_run(flags: &Flags, settings: Settings, outputs: &Outputs) -> 
     console.headline("Log data will now stream in as it occurs:");
     console.plain("");
     log.release();
-    let (live, applied_meta) = (config.live.clone(), Some(settings.node_meta.clone()));
-    let served = config.registry.clone();
-    let main_loop = MainLoop { flags, outputs, log, live, config: &config, settings, applied_meta, served };
+    let main_loop = MainLoop { flags, outputs, log, live: config.live.clone(), config: &config, settings };
     Ok(main_loop.run_until_exit(agent, &mut signals).await)
 }
 

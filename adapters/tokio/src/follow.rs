@@ -1,0 +1,102 @@
+//! Decides when and where an address moves that a rule has selected, such as one of the agent's address templates.
+//!
+//! An address moves only after the host has lost it. Between two DHCP leases, a rule such as "the first private address"
+//! selects whatever is left, so the address's own interface is preferred to all others.
+
+use std::fmt;
+use std::net::IpAddr;
+use std::panic::RefUnwindSafe;
+use std::sync::Arc;
+use std::time::Duration;
+
+use if_addrs::Interface;
+use tidings_core::Time;
+
+use crate::bind::{default_route_source, is_link_local};
+use crate::os;
+
+/// Time for an interface to get its next address, before another interface is used.
+const LEASE_GAP: Duration = Duration::from_secs(5);
+
+type Select = dyn Fn(IpAddr, Option<&str>) -> Vec<IpAddr> + Send + Sync + RefUnwindSafe;
+
+/// A rule that selects among the host's addresses. It is only for the agent.
+#[doc(hidden)]
+#[derive(Clone)]
+pub struct AddressSelector(Arc<Select>);
+
+impl AddressSelector {
+    /// `select` gets the address to replace, and the only interface to consider, if any. It returns the best address first.
+    pub fn new(
+        select: impl Fn(IpAddr, Option<&str>) -> Vec<IpAddr> + Send + Sync + RefUnwindSafe + 'static,
+    ) -> AddressSelector {
+        AddressSelector(Arc::new(select))
+    }
+}
+
+impl fmt::Debug for AddressSelector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("AddressSelector")
+    }
+}
+
+/// Finds the successors of one address. It is only for the agent.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct AddressFollower {
+    selector: AddressSelector,
+    /// The preferred interface. It is unknown until the host has had the address.
+    home: Option<String>,
+    /// The last address that was in use on that interface.
+    home_address: IpAddr,
+    lost_at: Option<Time>,
+}
+
+impl AddressFollower {
+    /// Time between two checks of the host's addresses.
+    pub const INTERVAL: Duration = Duration::from_secs(3);
+
+    #[must_use]
+    pub fn new(ip: IpAddr, selector: AddressSelector) -> AddressFollower {
+        let all = if_addrs::get_if_addrs().unwrap_or_default();
+        AddressFollower { selector, home: interface_of(&all, ip), home_address: ip, lost_at: None }
+    }
+
+    /// The address to use instead of `current`, if it should change. It is none of those that are `taken`.
+    pub fn successor(&mut self, now: Time, current: IpAddr, taken: &[IpAddr]) -> Option<IpAddr> {
+        let all = if_addrs::get_if_addrs().ok()?;
+        let interface = interface_of(&all, current);
+        let is_lost = interface.is_none();
+        let lost_at = self.lost_at.take().unwrap_or(now);
+        self.lost_at = is_lost.then_some(lost_at);
+        // An address can be handed to another interface, such as a new bridge or bond.
+        if !is_lost && (interface == self.home || current == self.home_address) {
+            (self.home, self.home_address) = (interface, current);
+            return None;
+        }
+        let select = |interface: Option<&str>| {
+            let mut found = (self.selector.0)(current, interface);
+            // A host assigns itself a link-local address when DHCP fails.
+            found.retain(|ip| {
+                !taken.contains(ip) && ip.is_loopback() == current.is_loopback() && !is_link_local(ip)
+            });
+            found.into_iter()
+        };
+        if let Some(ip) = select(Some(self.home.as_deref()?)).next() {
+            return Some(ip).filter(|ip| *ip != current);
+        }
+        if !is_lost || now.since(lost_at) < LEASE_GAP {
+            return None;
+        }
+        let leads_to_other_hosts = |ip: &IpAddr| {
+            Some(*ip) == default_route_source()
+                || all.iter().any(|it| it.ip() == *ip && !os::is_bridge_or_down(it))
+        };
+        select(None).find(leads_to_other_hosts)
+    }
+}
+
+fn interface_of(all: &[Interface], ip: IpAddr) -> Option<String> {
+    // Linux lists an address with a label as `eth0:1`.
+    all.iter().find(|it| it.ip() == ip)?.name.split(':').next().map(str::to_owned)
+}
