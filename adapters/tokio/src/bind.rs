@@ -112,7 +112,8 @@ struct Found {
 }
 
 /// The address that other members should use, of one interface or of all.
-pub(crate) fn best_address(listening: IpAddr, interface: Option<&str>) -> Option<IpAddr> {
+#[must_use]
+pub fn best_address(listening: IpAddr, interface: Option<&str>) -> Option<IpAddr> {
     best_address_among(listening, |entry| interface.is_none_or(|name| entry.name == name))
 }
 

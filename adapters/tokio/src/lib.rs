@@ -120,6 +120,8 @@ pub mod turmoil;
 mod udp;
 
 pub use crate::actor::ActorHandle;
+#[doc(hidden)]
+pub use crate::bind::best_address;
 pub use crate::checks::{CheckReply, CheckRequest};
 pub use crate::error::{Error, SpawnError};
 pub use crate::events::{Events, Notice, QueryItem, QueryStream};

@@ -74,6 +74,7 @@ pub use self::settings::values::Settings;
 pub use self::tags::render_tags;
 pub use self::template::expand as expand_address_template;
 pub use self::template::{AddressOrigins, AddressTemplate};
+pub use self::template::{names_existing_interface, template_for};
 pub use self::wan::GatewayConfig;
 pub use self::wan::WanConfig;
 pub use crate::handlers::watch::WatchConfig;

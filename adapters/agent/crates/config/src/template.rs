@@ -6,6 +6,7 @@
 mod error;
 mod followed;
 mod host;
+mod interface;
 mod parse;
 mod steps;
 #[cfg(test)]
@@ -21,6 +22,7 @@ use tidings_client::socket_path;
 pub(crate) use self::error::TemplateError;
 pub use self::followed::{AddressOrigins, AddressTemplate};
 pub(super) use self::host::{HostAddress, Up, is_link_local};
+pub use self::interface::{names_existing_interface, template_for};
 use self::parse::Pipeline;
 
 /// Replaces a template with the address that it selects: `IP`, `[IPV6]`, or either with the template's port. Text that

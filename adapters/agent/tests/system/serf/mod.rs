@@ -26,6 +26,7 @@ mod recorded;
 mod recorded_snapshots;
 mod removal;
 mod replaced;
+mod routes;
 mod services;
 mod templates;
 mod walk_through;

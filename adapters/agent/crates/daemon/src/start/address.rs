@@ -2,11 +2,13 @@
 
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::path::Path;
 use std::time::Duration;
 
 use tidings_agent_config::{AgentConfig, SeedHost, seed_host};
 use tidings_agent_runtime::log::{Console, Log};
 use tidings_core::Restored;
+use tidings_tokio::best_address;
 use tokio::net::lookup_host;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
@@ -147,6 +149,24 @@ fn literal_addresses<'a>(seeds: impl IntoIterator<Item = &'a String>) -> Vec<IpA
         SeedHost::Name(_) | SeedHost::Srv(_) => None,
     };
     seeds.into_iter().filter_map(ip).collect()
+}
+
+/// The address that an agent without address settings would advertise now. On a dual-stack host, that is an IPv6 address
+/// only for some seeds, so this function returns the IPv4 address.
+#[doc(hidden)]
+#[must_use]
+pub fn default_address() -> Option<IpAddr> {
+    best_address(Ipv4Addr::UNSPECIFIED.into(), None)
+        .or_else(|| best_address(Ipv6Addr::UNSPECIFIED.into(), None))
+}
+
+/// Whether a member had this address when the snapshot was last written. A snapshot lists the agent itself too.
+#[doc(hidden)]
+#[must_use]
+pub fn is_in_snapshot(snapshot: &Path, ip: IpAddr) -> bool {
+    let lists_it =
+        |bytes: Vec<u8>| Restored::read(&bytes, true, usize::MAX).alive.iter().any(|(_, it)| it.ip() == ip);
+    fs::read(snapshot).is_ok_and(lists_it)
 }
 
 /// Logs why this address is advertised, and warns of one that is probably a mistake.

@@ -23,6 +23,7 @@ use tidings_agent_runtime::util::flag_syntax::{is_consul_command, is_named_consu
 use tidings_core::CommandError;
 use tidings_tokio::Error;
 
+pub use self::address::{default_address, is_in_snapshot};
 use self::check::Scope;
 use self::supervisor::PidFile;
 pub use crate::agent::Agent;

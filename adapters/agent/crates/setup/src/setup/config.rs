@@ -8,7 +8,7 @@ use tidings_agent_access::rules::quote;
 use tidings_agent_command::terminal::{Failure, Terminal};
 
 use super::layout::Layout;
-use super::network::Network;
+use super::network::{GOSSIP_PORT, Network};
 use super::own_files::OwnFiles;
 use crate::address::HTTPS_PORT;
 use crate::bundle::{Bundle, CA, GENERATION_META, IDENTITY};
@@ -45,13 +45,12 @@ fn fixed(bundle: &Bundle, layout: &Layout) -> Settings {
 
 /// The settings that the operator's files may replace.
 fn defaults(bundle: &Bundle, layout: &Layout, network: &Network) -> Settings {
-    let Network { loopback, advertise, is_ipv6 } = *network;
+    let Network { loopback, ref advertise, is_ipv6 } = *network;
     let listen = |ip: IpAddr, port| json!(SocketAddr::new(loopback.unwrap_or(ip), port));
-    let gossip = |ip: Option<IpAddr>| json!(ip.map(|ip| SocketAddr::new(ip, 7946)));
     let mut settings = vec![
         ("node_name", json!(loopback.map(|ip| format!("host-{ip}").replace(['.', ':'], "-")))),
-        ("bind", gossip(loopback)),
-        ("advertise", gossip(advertise)),
+        ("bind", json!(loopback.map(|ip| SocketAddr::new(ip, GOSSIP_PORT)))),
+        ("advertise", json!(advertise)),
         ("snapshot_path", text(&layout.data.join("snapshot"))),
         ("rejoin_after_leave", json!(true)),
         ("http_addr", listen(Ipv4Addr::LOCALHOST.into(), 8500)),

@@ -7,6 +7,7 @@ mod own_files;
 mod plan;
 mod record;
 mod report;
+mod route;
 mod systemd;
 
 use std::fs::File;

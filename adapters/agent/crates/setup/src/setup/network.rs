@@ -1,26 +1,30 @@
 //! Chooses the addresses of this host's agent.
 
-use std::net::{IpAddr, Ipv4Addr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
 use tidings_agent_access::sha256;
 use tidings_agent_command::terminal::Failure;
 use tokio::net::lookup_host;
+use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::layout::Layout;
 use super::own_files::OwnFiles;
-use crate::address::{Address, HTTPS_PORT};
+use super::route;
+use crate::address::Address;
 use crate::bundle::Bundle;
 use crate::error;
 
+pub(super) const GOSSIP_PORT: u16 = 7946;
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 pub(super) struct Network {
     /// Set if the whole cluster runs on this machine. The agent then listens only on this address.
     pub(super) loopback: Option<IpAddr>,
-    pub(super) advertise: Option<IpAddr>,
+    /// An address with its port, or a template.
+    pub(super) advertise: Option<String>,
     /// HTTPS clients reach this server over IPv6.
     pub(super) is_ipv6: bool,
 }
@@ -30,11 +34,21 @@ async fn resolve(address: &Address) -> Vec<IpAddr> {
     found.into_iter().flatten().flatten().map(|it| it.ip()).collect()
 }
 
-/// The address from which this host reaches another. This sends nothing.
-pub(super) fn source_toward(ip: IpAddr) -> Option<IpAddr> {
-    let socket = UdpSocket::bind(if ip.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" }).ok()?;
-    socket.connect((ip, HTTPS_PORT)).ok()?;
-    Some(socket.local_addr().ok()?.ip())
+/// The template that selects the address of this host's route to the servers, if the agent needs one.
+async fn route_template(servers: &[Address], layout: &Layout, own: &OwnFiles) -> Option<String> {
+    if route::is_overridden(own) {
+        return None;
+    }
+    if let Some(installed) = route::installed_template(layout) {
+        return Some(installed);
+    }
+    let mut lookups = JoinSet::new();
+    for (index, server) in servers.iter().cloned().enumerate() {
+        lookups.spawn(async move { (index, resolve(&server).await) });
+    }
+    let mut found = lookups.join_all().await;
+    found.sort_unstable();
+    route::template_toward(&Vec::from_iter(found.into_iter().flat_map(|(_, ips)| ips)), layout)
 }
 
 impl Network {
@@ -53,7 +67,12 @@ impl Network {
                 ..Network::default()
             });
         }
-        let Some(server) = &bundle.server else { return Ok(Network::default()) };
+        let Some(server) = &bundle.server else {
+            return Ok(Network {
+                advertise: route_template(&bundle.servers, layout, own).await,
+                ..Network::default()
+            });
+        };
         let ips = resolve(server).await;
         if !own.has("advertise") && !ips.iter().any(|ip| UdpSocket::bind((*ip, 0)).is_ok()) {
             let why = if ips.is_empty() {
@@ -69,7 +88,10 @@ impl Network {
         }
         // A name may point to another address later.
         let is_fixed = matches!(server, Address::Ip(_)) && !own.has("interface");
-        let advertise = ips.first().copied().filter(|_| is_fixed);
+        let advertise = match ips.first().filter(|_| is_fixed) {
+            Some(ip) => Some(SocketAddr::new(*ip, GOSSIP_PORT).to_string()),
+            None => route_template(&bundle.servers, layout, own).await,
+        };
         Ok(Network { loopback: None, advertise, is_ipv6: !ips.is_empty() && ips.iter().all(IpAddr::is_ipv6) })
     }
 }

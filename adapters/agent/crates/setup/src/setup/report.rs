@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use serde_json::json;
+use tidings_agent_access::rules::quote;
 use tidings_agent_api::control_api::examine::finding::Finding;
 use tidings_agent_api::control_api::reload::ReloadStatus;
 use tidings_agent_api::control_api::store_status::{Availability, StoreStatus};
 use tidings_agent_command::connection::client::Client;
 use tidings_agent_command::connection::rpc::operate;
 use tidings_agent_command::terminal::{Context as _, Failure, Terminal, without_control_characters};
-use tidings_agent_config::RegistryConfig;
+use tidings_agent_config::{RegistryConfig, template_for};
 use tidings_agent_runtime::util::duration;
 use tidings_agent_web::tls::Validity;
 use tidings_client::protocol::Member;
@@ -21,8 +22,8 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::layout::Layout;
-use super::network::source_toward;
 use super::own_files::agent_flags;
+use super::route::source_toward;
 use crate::bundle::{Bundle, IDENTITY};
 use crate::{error, shell_word};
 
@@ -151,9 +152,10 @@ impl Agent {
             && !source.is_loopback()
         {
             terminal.warn(format_args!(
-                "the agent advertises {}, but reaches the cluster from {source}. If that is wrong, set `advertise` in a file in {}, and restart the agent",
+                "the agent advertises {}, but reaches the cluster from {source}. If `tidings doctor` finds that other hosts cannot reach it, add this line to a file in {}, and restart the agent:\n  advertise = {}",
                 own.addr,
-                layout.config.display()
+                layout.config.display(),
+                quote(&template_for(source).unwrap_or_else(|| source.to_string()))
             ));
         }
         Ok(())
