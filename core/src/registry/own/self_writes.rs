@@ -5,10 +5,10 @@
 use alloc::string::ToString;
 use alloc::vec::Vec;
 
-use super::LocalRecords;
 use super::validate::REGISTERED_MAX;
+use super::{LocalRecords, OwnCheck};
 use crate::context::Context;
-use crate::registry::check::{Check, CheckSpec, Probe};
+use crate::registry::check::{Check, CheckSpec, Health, Probe};
 use crate::registry::command::{Erase, Erased, RegistryError, Write};
 use crate::registry::limits::fits;
 use crate::registry::record::{Body, Kind, Record};
@@ -27,13 +27,14 @@ impl LocalRecords {
         table: &mut Table,
         write: Write,
     ) -> Result<(), RegistryError> {
-        let Write { mut service, checks, .. } = write;
+        let Write { mut service, mut checks, .. } = write;
+        checks.retain(|(id, check)| !self.repeats_own_result(id, check));
         let mut configured = None;
         if let Some((id, new)) = &mut service
-            && let Some(old) = self.service(table, id).filter(|old| old.enable_tag_override)
+            && let Some(old) = self.service(table, id).filter(|old| old.enable_tag_override || **old == *new)
         {
             *new = Service { tags: new.tags.clone(), ..old.clone() };
-            // New tags do not take an instance away from its configuration file.
+            // Neither new tags nor an unchanged copy take an instance away from its configuration file.
             configured = self.configured.get(&self.key(Kind::Service, id)).cloned();
         }
         self.may_write(cx, table, service.as_ref(), &checks)?;
@@ -63,6 +64,26 @@ impl LocalRecords {
         Ok(())
     }
 
+    /// Whether a check's status comes from this agent, and not from clients.
+    fn sets_status_of(&self, id: &str) -> bool {
+        let is_run = |probe: &Probe| matches!(probe, Probe::Run { .. } | Probe::Maintenance);
+        id == MEMBERSHIP || self.check(id).is_some_and(|known| is_run(&known.spec.probe))
+    }
+
+    /// Whether a client has only sent back a check whose status this agent sets. The output is not compared, because it
+    /// can change with every probe.
+    fn repeats_own_result(&self, id: &str, check: &Check) -> bool {
+        let is_same = match self.check(id) {
+            _ if id == MEMBERSHIP => check.status == Health::Passing && check.service_id.is_empty(),
+            Some(OwnCheck { spec, status, .. }) => {
+                (status, &spec.name, &spec.notes, &spec.service_id)
+                    == (check.status, &check.name, &check.notes, &check.service_id)
+            }
+            None => false,
+        };
+        is_same && check.definition.is_none() && self.sets_status_of(id)
+    }
+
     fn may_write(
         &self,
         cx: &Context,
@@ -73,10 +94,7 @@ impl LocalRecords {
         let keys = checks.iter().map(|(id, _)| self.key(Kind::Check, id));
         self.has_room(cx, table, keys.chain(service.map(|(id, _)| self.key(Kind::Service, id))))?;
         for (id, check) in checks {
-            let probed = self
-                .check(id)
-                .is_some_and(|known| matches!(known.spec.probe, Probe::Run { .. } | Probe::Maintenance));
-            if probed || **id == *MEMBERSHIP {
+            if self.sets_status_of(id) {
                 return Err(RegistryError::Probed(id.to_string()));
             }
             let of = &check.service_id;
