@@ -9,7 +9,7 @@ use alloc::string::{String, ToString};
 
 use super::anti_entropy::frames::{Frame, read_updates};
 use super::anti_entropy::sync::send;
-use super::command::{RegistryCommand, RegistryError};
+use super::command::{Erased, RegistryCommand, RegistryError};
 use super::encoding::RECORD_MAX;
 use super::journal::Waiter;
 use super::limits::at_most;
@@ -40,10 +40,10 @@ impl Registry {
             return Some(node.clone());
         }
         let current_owner = self.external_owner(members, node)?;
-        // An agent that has failed may be replaced, since the later claim holds. But what it wrote, only it can
-        // delete.
-        let erases = matches!(command, RegistryCommand::Erase(_));
-        (current_owner.status == Status::Alive || erases).then(|| current_owner.name().into())
+        // A later claim replaces an owner that has failed. Removing the whole node would leave no such claim, so the node
+        // would return with its owner.
+        let erases_node = matches!(command, RegistryCommand::Erase(erase) if erase.what == Erased::Node);
+        (current_owner.status == Status::Alive || erases_node).then(|| current_owner.name().into())
     }
 
     /// The other agent that owns an external node.
