@@ -188,7 +188,11 @@ impl Call<'_> {
     pub(crate) async fn put_policy(&self, mode: Mode<'_>, mut policy: Policy) -> Result<Response, Error> {
         let (rules, rewritten) = validate::rules(policy.rules.get_or_insert_default())?;
         let mut draft = self.draft().await?;
-        self.identify::<Policy>(&mut draft, mode, &mut policy.id, &mut policy.metadata).await?;
+        let old = self.identify::<Policy>(&mut draft, mode, &mut policy.id, &mut policy.metadata).await?;
+        // Tools that write back every policy that they have read also send the built-in ones.
+        if mode != Mode::Import && Policy::builtin(&policy.id).is_some() && old.as_ref() == Some(&policy) {
+            return Ok(Response::written(encode(policy)));
+        }
         ensure!(
             policy.id != GLOBAL_MANAGEMENT_ID,
             "Changing the builtin global-management policy is not permitted"
