@@ -7,6 +7,7 @@ pub(crate) mod overview;
 pub(crate) mod reading;
 pub(crate) mod registration;
 pub(crate) mod txn;
+mod writes;
 
 use std::collections::{BTreeMap, BTreeSet};
 

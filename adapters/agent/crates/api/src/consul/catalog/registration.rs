@@ -2,20 +2,18 @@
 //! owner of external nodes; a write about another agent is forwarded to it.
 
 use serde_json::json;
-use tidings_agent_access::{Level, Resource};
 use tidings_agent_catalog::decode::Fields;
 use tidings_agent_catalog::registration::{self, Allowed, RegistrationError, reject};
 use tidings_agent_catalog::{definition, unsupported, warning_of, warnings};
 use tidings_agent_runtime::util::quote::Quoted;
 use tidings_agent_web::request::Request;
 use tidings_agent_web::response::{Body, Response};
-use tidings_core::Status;
 use tidings_core::registry::check::{Check, Definition, Health};
 use tidings_core::registry::command::{Erase, Erased, RegistryCommand, Write};
 use tidings_core::registry::node::NodeInfo;
 use tidings_core::registry::service::{Service, Text};
 
-use crate::consul::agent::services::run_command;
+use super::writes;
 use crate::consul::api::ConsulApi;
 use crate::consul::remote_dc;
 
@@ -40,7 +38,7 @@ pub(crate) async fn register(api: &ConsulApi, request: &Request) -> Result<Respo
     }
     all.extend(write.info.iter().filter_map(|info| warning_of(&info.address)));
     all.extend(write.service.iter().flat_map(|(_, service)| warnings(service)));
-    let answer = run_command(api, &request.caller, RegistryCommand::Write(write)).await;
+    let answer = writes::apply(api, &request.caller, RegistryCommand::Write(write)).await;
     Ok(true_on_success(answer).warned(api.control.log(), all))
 }
 
@@ -57,17 +55,7 @@ pub(crate) async fn deregister(api: &ConsulApi, request: &Request) -> Result<Res
     api.check_datacenter(&datacenter)?;
     wait_for_owner(api, &erase.node).await;
     let erase = Erase { node: api.catalog.canonical_name(erase.node), ..erase };
-    if erase.what != Erased::Node || !has_failed(api, &erase.node) {
-        return Ok(true_on_success(run_command(api, &request.caller, RegistryCommand::Erase(erase)).await));
-    }
-    request.caller.require(Level::Write, Resource::Node, &*erase.node)?;
-    // It cannot leave by itself any more.
-    let left = api.control.force_leave(erase.node.to_string(), false).await;
-    left.map(|()| Response::json(json!(true))).map_err(|error| Response::refused(error.to_string()))
-}
-
-fn has_failed(api: &ConsulApi, node: &str) -> bool {
-    api.control.node().view().get(node).is_some_and(|member| member.status() == Status::Failed)
+    Ok(true_on_success(writes::apply(api, &request.caller, RegistryCommand::Erase(erase)).await))
 }
 
 /// These endpoints report success with the body `true`.
@@ -110,8 +98,8 @@ pub(crate) fn read_write(body: &[u8]) -> Result<WriteRequest, RegistrationError>
         return Err(refused("Must provide address if SkipNodeUpdate is not set"));
     }
     check_id(&id)?;
-    registration::check_meta(&meta)
-        .map_err(|what| RegistrationError::Refused(format!("Invalid node metadata: {what}")))?;
+    // As in Consul, any metadata is accepted. Clients send back the reserved keys that they have read, and copy labels
+    // from other systems.
     let info = Some(NodeInfo {
         id: id.as_str().into(),
         address: address.as_str().into(),

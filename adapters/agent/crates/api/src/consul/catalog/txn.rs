@@ -17,7 +17,8 @@ use tidings_core::registry::command::{Erase, Erased, RegistryCommand, RegistryEr
 use tidings_core::registry::service::Text;
 
 use super::registration::{read_erase, read_write};
-use crate::consul::agent::services::{refusal, run_command};
+use super::writes;
+use crate::consul::agent::services::refusal;
 use crate::consul::api::ConsulApi;
 use crate::consul::authorize::registry::RegistryAuthorizer;
 
@@ -155,7 +156,7 @@ async fn carry_out(
         let next = next
             .map(|it| keep_checked(it, commands.iter().flatten(), &api.catalog.snapshot(), &mut replaced));
         for command in next.unwrap_or_default() {
-            let answer = run_command(api, caller, command).await;
+            let answer = writes::apply(api, caller, command).await;
             if !matches!(answer.body, Body::Empty) {
                 return Err(answer);
             }
