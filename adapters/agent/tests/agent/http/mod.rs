@@ -3,9 +3,11 @@
 mod clients;
 mod cluster;
 mod connections;
+mod dead_owner;
 mod limits;
 mod parameters;
 mod rest;
+mod write_back;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -72,6 +72,11 @@ pub(crate) fn refusal(api: &ConsulApi, error: &RegistryError) -> Response {
         RegistryError::UnknownService(_) => Response::error(StatusCode::NOT_FOUND, error.to_string()),
         RegistryError::TooLarge { .. } => Response::error(StatusCode::PAYLOAD_TOO_LARGE, error.to_string()),
         RegistryError::Unusable { .. } => Response::bad(error.to_string()),
+        RegistryError::NotAlive(node) => Response::refused(format!(
+            "{error}. They return unchanged with the agent. To prevent that, run `tidings force-leave -prune {node}` \
+             (unless it hosts the store or a replica), and delete registrations.log from its data directory before it \
+             starts again"
+        )),
         _ => Response::refused(error.to_string()),
     }
 }
