@@ -65,6 +65,9 @@ pub enum Input<'a> {
         result: Result<(), String>,
     },
     /// The wall-clock time since the Unix epoch, in reply to [`Output::ReadClock`](crate::Output::ReadClock).
+    ///
+    /// With [`registry.durable`](crate::config::Registry::durable), also pass it at the start, and whenever the clock has
+    /// been stepped. Otherwise, the next run counts the step as downtime.
     Clock(Duration),
     /// Problems that the driver has found with the host's network addresses. [`Command::Examine`] uses them to explain
     /// connectivity failures. This input is optional. Pass it along with [`Input::Clock`] when the node outputs

@@ -426,7 +426,8 @@ impl Node {
             Key::Resolve(id) => swim.on_resolve_over(cx, &cluster.members, &mut cluster.transport, id),
             Key::Persist(id) => match WriteId::from(id) {
                 WriteId::Events(number) => serf.on_events_noted(cx, number),
-                _ => {
+                WriteId::Registrations(_) => registry.iter_mut().for_each(|it| it.on_write_overdue(cx)),
+                WriteId::Keyring(_) => {
                     serf.on_persisted(cx, cluster, swim, id, Err("writing the keyring took too long".into()))
                 }
             },

@@ -103,7 +103,9 @@ impl Node {
     /// Keeps this node a member while nothing reaches it.
     pub(super) fn call_out(&mut self) {
         let Node { cx, cluster, swim, registry, .. } = self;
-        let Some(call) = registry.as_mut().and_then(|it| it.next_call_out(cx, &cluster.members)) else { return };
+        let Some(call) = registry.as_mut().and_then(|it| it.next_call_out(cx, &cluster.members)) else {
+            return;
+        };
         if call == CallOut::Refute {
             swim.raise_incarnation(cx, cluster);
         }

@@ -259,7 +259,7 @@ impl CheckState {
         if self.spec.output_max == 0 { OUTPUT_MAX } else { self.spec.output_max }
     }
 
-    fn set(&mut self, now: Time, status: Health, output: Text) -> bool {
+    pub(super) fn set(&mut self, now: Time, status: Health, output: Text) -> bool {
         let output = if self.silent { Text::from("") } else { output };
         if status != Health::Critical {
             self.critical_since = None;

@@ -208,7 +208,8 @@ pub enum RegistryError {
     /// limit.
     #[error("this agent has reached its limit of {0} registrations")]
     TooMany(usize),
-    /// The change is in effect, but could not be written to disk. A restart of the agent undoes it.
+    /// The change is in effect, but could not be written to disk, or the disk has not responded for 10 seconds. A
+    /// restart of the agent can undo it, unless a later write succeeds.
     #[error("the change is in effect, but could not be written to disk and will be lost on restart: {0}")]
     NotKept(String),
     /// The registration would take this agent past its share of the catalog, which is a quarter of

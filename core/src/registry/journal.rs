@@ -4,29 +4,40 @@
 //! value is the update, then the definition of a check or nil, then `true` if a client registered it. The log is
 //! compacted when the agent starts, when it has doubled in size, and after a failed write.
 //!
+//! A failed append is retried at once as a compaction, which a driver can often store without free space. If it cannot store
+//! all of it, any prefix is safe to keep: no instance comes before its checks.
+//!
 //! The entries `awake` and `probing` hold wall-clock times in milliseconds. The agent writes `awake` when an
 //! application reports the status of a TTL check, but at most once every 10 s.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use bytes::Bytes;
 
+use super::check::Health;
+use super::command::RegistryCommand;
 use super::encoding::check_spec::{read_spec, write_spec};
 use super::interner::Interner;
 use super::own::{LocalRecords, Recovered, SavedRecord};
-use super::record::{Key, Kind, Update};
+use super::record::{Key, Kind, Record, Stamp, Update};
 use super::table::Table;
-use crate::context::Context;
+use crate::context::{Context, timers};
 use crate::interface::command::Token;
 use crate::interface::error::Malformed;
 use crate::interface::input::{StreamId, WriteId};
 use crate::interface::output::{Output, Persist};
+use crate::interface::time::Time;
 use crate::log::{self, Entry};
 use crate::wire::msgpack::{Dialect, Reader, Writer};
 
 /// The log may always grow by this much before it is compacted.
 const SLACK_BYTES: usize = 64 << 10;
+/// How long a caller waits for the disk. Once a write is this late, further callers do not wait at all.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The error after [`WRITE_TIMEOUT`].
+pub(crate) const NOT_RESPONDING: &str = "the disk is not responding";
 /// Key of the entry that holds the generation of the last run; the keys of records are longer.
 const RUN: &[u8] = b"run";
 /// Key of the entry that holds the time of day at which the agent was last known to run.
@@ -55,8 +66,25 @@ pub(crate) struct Journal {
     /// The generation recorded in the log.
     generation: u64,
     next_write: u64,
-    /// Waiters by the number of their write.
-    waiting: BTreeMap<u64, Vec<Waiter>>,
+    /// The writes in progress, by number.
+    writes: BTreeMap<u64, PendingWrite>,
+    /// Set if the next write is due even without a change. It inherits these waiters.
+    retry: Option<Vec<Waiter>>,
+    /// All changes up to this one are on disk.
+    saved: Stamp,
+}
+
+#[derive(Clone, Debug)]
+struct PendingWrite {
+    waiters: Vec<Waiter>,
+    is_compaction: bool,
+    /// The last change that it includes.
+    stamp: Stamp,
+    deadline: Time,
+}
+
+fn timer(number: u64) -> timers::Key {
+    timers::Key::Persist(WriteId::Registrations(number).into())
 }
 
 /// Reads a log as far as it is good. Entries that this version does not understand are skipped.
@@ -95,8 +123,32 @@ pub(crate) fn read(bytes: &[u8], seed: u64, texts: &mut Interner) -> Recovered {
 impl Journal {
     /// The first write is a compaction, since the file may be damaged.
     pub(crate) const fn new() -> Self {
-        let waiting = BTreeMap::new();
-        Journal { compact_len: 0, len: 0, rewrite: true, generation: 0, next_write: 0, waiting }
+        Journal {
+            compact_len: 0,
+            len: 0,
+            rewrite: true,
+            generation: 0,
+            next_write: 0,
+            writes: BTreeMap::new(),
+            retry: None,
+            saved: Stamp { generation: 0, version: 0 },
+        }
+    }
+
+    /// Whether a command only renews a TTL, and so need not wait for the disk. The caller of a repeated failure still waits
+    /// until the first one is saved.
+    pub(crate) fn is_renewal(&self, own: &LocalRecords, table: &Table, command: &RegistryCommand) -> bool {
+        let RegistryCommand::Report { check, status, .. } = command else { return false };
+        table.get(&own.key(Kind::Check, check)).is_some_and(|record| {
+            record.check().is_some_and(|it| it.status == *status)
+                && (*status == Health::Passing || record.stamp() <= self.saved)
+        })
+    }
+
+    /// Whether there is something to write although no record has changed.
+    pub(crate) fn is_write_due(&self, own: &LocalRecords) -> bool {
+        // Timestamps must not pile up behind a disk that hangs.
+        self.retry.is_some() || (own.heartbeat_unsaved || own.awake_unsaved) && self.writes.is_empty()
     }
 
     /// Persists the changes, and holds `waiter` until they are durable. Returns `false` if there is nothing to wait
@@ -114,8 +166,9 @@ impl Journal {
         let heartbeat = core::mem::take(&mut own.heartbeat_unsaved);
         if changed.is_empty() && !awake && !heartbeat && !self.rewrite {
             // What an earlier command has changed may still be on its way to the disk.
-            let Some((waiter, mut last)) = waiter.zip(self.waiting.last_entry()) else { return false };
-            last.get_mut().push(waiter);
+            let Some((waiter, mut last)) = waiter.zip(self.writes.last_entry()) else { return false };
+            last.get_mut().waiters.push(waiter);
+            self.set_timer(cx);
             return true;
         }
         let compact = self.rewrite || self.len > 2 * self.compact_len + SLACK_BYTES;
@@ -128,15 +181,15 @@ impl Journal {
             self.generation = own.generation();
         }
         if heartbeat || compact {
-            put_number(HEARTBEAT, own.heartbeat, &mut bytes);
+            put_number(HEARTBEAT, own.on_stepped_clock(own.heartbeat), &mut bytes);
         }
         if awake || compact && own.last_running > 0 {
-            put_number(AWAKE, own.last_running, &mut bytes);
+            put_number(AWAKE, own.on_stepped_clock(own.last_running), &mut bytes);
         }
         if compact {
-            let me = own.me.clone();
-            let stored = table.of_owner(&me).filter(|record| !record.key().is_transient());
-            stored.for_each(|record| put_record(own, table, record.key(), &mut bytes));
+            let mut stored = Vec::from_iter(table.of_owner(&own.me).filter(|it| !it.key().is_transient()));
+            stored.sort_by_cached_key(|record| position(table, record));
+            stored.iter().for_each(|record| put_record(own, table, record.key(), &mut bytes));
             self.compact_len = bytes.len();
             self.len = 0;
         } else {
@@ -154,28 +207,65 @@ impl Journal {
         self.rewrite = false;
         let number = self.next_write;
         self.next_write += 1;
-        self.waiting.insert(number, waiter.into_iter().collect());
+        let waiters = self.retry.take().into_iter().flatten().chain(waiter).collect();
+        let (stamp, deadline) = (own.last_stamp(), cx.now + WRITE_TIMEOUT);
+        self.writes.insert(number, PendingWrite { waiters, is_compaction: compact, stamp, deadline });
+        self.set_timer(cx);
         let id = WriteId::Registrations(number).into();
         let persist = Persist::Registry { id, bytes: Bytes::from(bytes), replace: compact };
         cx.outputs.push_back(Output::Persist(persist));
         true
     }
 
-    /// Whether no write is in progress.
-    pub(crate) fn is_idle(&self) -> bool {
-        self.waiting.is_empty()
+    /// Only the oldest write has a timer, because the others queue behind it.
+    fn set_timer(&self, cx: &mut Context) {
+        if let Some((number, oldest)) = self.writes.first_key_value() {
+            cx.timers.set(timer(*number), oldest.deadline.max(cx.now));
+        }
     }
 
     pub(crate) const fn has_write_failed(&self) -> bool {
         self.rewrite
     }
 
-    /// Returns the waiters of a write that has ended.
-    pub(crate) fn on_persisted(&mut self, number: u64, failed: bool) -> Vec<Waiter> {
-        let Some(waiting) = self.waiting.remove(&number) else { return Vec::new() };
-        self.rewrite |= failed;
-        waiting
+    /// Returns the waiters that get the result of a write that has ended.
+    pub(crate) fn on_persisted(&mut self, cx: &mut Context, number: u64, failed: bool) -> Vec<Waiter> {
+        let Some(write) = self.writes.remove(&number) else { return Vec::new() };
+        cx.timers.cancel(&timer(number));
+        self.set_timer(cx);
+        if !failed {
+            if !self.rewrite {
+                self.saved = self.saved.max(write.stamp);
+            } else if self.writes.is_empty() {
+                // The disk has caught up, but a later write was dropped meanwhile.
+                self.retry.get_or_insert_default();
+            }
+            return write.waiters;
+        }
+        if write.is_compaction {
+            self.rewrite = true;
+            return write.waiters;
+        }
+        if let Some((_, later)) = self.writes.range_mut(number..).find(|(_, it)| it.is_compaction) {
+            later.waiters.extend(write.waiters);
+        } else {
+            self.rewrite = true;
+            self.retry.get_or_insert_default().extend(write.waiters);
+        }
+        Vec::new()
     }
+
+    /// Returns all waiters, because the oldest write is overdue. The writes continue.
+    pub(crate) fn on_overdue(&mut self) -> Vec<Waiter> {
+        self.writes.values_mut().flat_map(|it| core::mem::take(&mut it.waiters)).collect()
+    }
+}
+
+/// The order of a compacted log: nodes and their checks, and then the instances from the oldest on, each after its checks.
+fn position(table: &Table, record: &Record) -> (Option<u64>, Key, bool) {
+    let subject = record.subject().unwrap_or_else(|| record.key().clone());
+    let age = (subject.kind == Kind::Service).then(|| table.get(&subject).map_or(0, Record::registered_at));
+    (age, subject, record.service().is_some())
 }
 
 fn put_number(key: &[u8], number: u64, out: &mut Vec<u8>) {

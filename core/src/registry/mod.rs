@@ -20,6 +20,7 @@
 // | `limits`, `reserved` | what may be registered |
 // | `check_state`, `own` | a check's state machine; what this agent registers |
 // | `journal` | registrations on disk, in a log |
+// | `lost_writes` | asks a peer for the changes that the log lacks |
 // | `gossip` | spreads and merges updates, holds back early ones, and fetches those too large for a packet |
 // | `anti_entropy`, `sync_session`, `sketch` | compares all records with another member over a stream |
 // | `remote_write` | catalog writes on their way between agents |
@@ -47,6 +48,7 @@ pub(crate) mod gossip;
 mod interner;
 mod journal;
 mod limits;
+mod lost_writes;
 mod orphans;
 mod own;
 mod precedence;

@@ -3,12 +3,15 @@
 //! Each write has a later stamp than the one before, and waits in [`LocalRecords::outbox`] to be gossiped and in
 //! [`LocalRecords::unsaved`] to be written to disk.
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use self::checks::Checks;
+use self::downtime::ClockSteps;
 use self::health::HealthIndex;
+use self::lost_writes::Restored;
 use self::restarts::Run;
 use super::check::{CheckSpec, Health, Probe};
 use super::command::RegistryError;
@@ -26,6 +29,7 @@ mod checks;
 mod downtime;
 mod external;
 mod health;
+mod lost_writes;
 mod register;
 mod restarts;
 mod saved_results;
@@ -51,6 +55,9 @@ pub(crate) struct LocalRecords {
     checks: Checks,
     /// When this run began.
     started: Time,
+    clock_steps: ClockSteps,
+    /// Set while peers may have changes that the log lacks.
+    restored: Option<Box<Restored>>,
     /// The last wall-clock time at which the log records, or will record, the agent as running.
     pub(crate) last_running: u64,
     /// It is not on disk yet.
@@ -110,6 +117,8 @@ impl LocalRecords {
             has_written: false,
             checks: Checks::default(),
             started: now,
+            clock_steps: ClockSteps::default(),
+            restored: None,
             last_running: 0,
             awake_unsaved: false,
             heartbeat: 0,
@@ -172,6 +181,7 @@ impl LocalRecords {
         self.run = Run::new(self.generation);
         let until = cx.now + cx.config.registry.tombstone_for;
         let freshness = self.freshness(cx, &recovered);
+        self.restored = Restored::of(&recovered, &self.me);
         self.heartbeat = recovered.heartbeat.unwrap_or_else(|| self.time_of_day(cx));
         let (mut checks, mut renamed) = (Vec::new(), None);
         for SavedRecord { update, spec, is_by_client } in recovered.records {
@@ -235,6 +245,7 @@ impl LocalRecords {
     /// Writes a record, unless it is the same as before.
     pub(crate) fn write(&mut self, cx: &Context, table: &mut Table, key: Key, body: Body) {
         self.unsaved.insert(key.clone());
+        self.mark_current(&key);
         let body = self.fit_output(cx, table, &key, body);
         let same = |old: &Body| *old == body || key.kind == Kind::Service && bug!(cx, KeepsTheFirst);
         if table.get(&key).is_some_and(|record| same(record.body())) {
@@ -275,6 +286,7 @@ impl LocalRecords {
     pub(crate) fn erase(&mut self, cx: &Context, table: &mut Table, key: Key) {
         if table.get(&key).is_some() {
             self.configured.remove(&key);
+            self.mark_current(&key);
             self.unsaved.insert(key.clone());
             self.announce_deletion(cx, table, key);
         }
@@ -338,6 +350,7 @@ impl LocalRecords {
     /// current state is written again with a later stamp. That happens when this agent stopped between
     /// gossip and disk, or when another one took its name.
     pub(crate) fn reassert(&mut self, cx: &mut Context, table: &mut Table, received: &Update) {
+        self.recover_lost_write(cx, table, received);
         let latest = table.latest(received.key());
         // Two different updates with one stamp exist only if one was damaged. By the digest either may win.
         let expected =

@@ -215,11 +215,16 @@ impl Registry {
         waiter: Waiter,
         command: RegistryCommand,
     ) {
+        let is_renewal =
+            self.journal.as_ref().is_some_and(|it| it.is_renewal(&self.own, &self.table, &command));
         let result = self
             .own
             .check_share(cx, &self.table, &command)
             .and_then(|()| self.prepare_external_write(cx, members, &command))
             .and_then(|()| self.execute(cx, command));
+        if is_renewal && result.is_ok() {
+            return self.answer(cx, waiter, Ok(Reply::Done));
+        }
         self.answer_when_saved(cx, waiter, result);
     }
 
@@ -290,13 +295,11 @@ impl Registry {
         Ok(())
     }
 
-    /// Persists changes made without a command. A failed write is not retried before something
+    /// Persists changes made without a command. A failed compaction is not retried before something
     /// else changes, since a full disk would keep the node busy.
     pub(crate) fn save_changes(&mut self, cx: &mut Context) {
-        // Heartbeats must not pile up behind a disk that hangs.
-        let is_heartbeat_due =
-            self.own.heartbeat_unsaved && self.journal.as_ref().is_some_and(Journal::is_idle);
-        if is_heartbeat_due || !self.own.unsaved.is_empty() {
+        if self.journal.as_ref().is_some_and(|it| it.is_write_due(&self.own)) || !self.own.unsaved.is_empty()
+        {
             self.save(cx, None);
         }
     }
@@ -317,10 +320,18 @@ impl Registry {
     /// The write with this number is on disk, or has failed.
     pub(crate) fn on_persisted(&mut self, cx: &mut Context, number: u64, result: &Result<(), String>) {
         let Some(journal) = &mut self.journal else { return };
-        for waiter in journal.on_persisted(number, result.is_err()) {
+        for waiter in journal.on_persisted(cx, number, result.is_err()) {
             let result = result.clone().map(|()| Reply::Done);
             let not_kept = |text| CommandError::Registry(RegistryError::NotKept(text));
             self.answer(cx, waiter, result.map_err(not_kept));
+        }
+    }
+
+    /// The disk has not finished a write in time.
+    pub(crate) fn on_write_overdue(&mut self, cx: &mut Context) {
+        for waiter in self.journal.as_mut().map(Journal::on_overdue).unwrap_or_default() {
+            let error = RegistryError::NotKept(journal::NOT_RESPONDING.into());
+            self.answer(cx, waiter, Err(CommandError::Registry(error)));
         }
     }
 

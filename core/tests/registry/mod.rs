@@ -1,6 +1,8 @@
 //! What an agent registers, and how its checks fare, in virtual time.
 
+mod clock_steps;
 mod disk;
+mod hung_disk;
 mod partial;
 mod probes;
 mod tags;

@@ -26,6 +26,7 @@ mod join;
 mod large;
 mod leave;
 pub(crate) mod lifecycle;
+mod lost_writes;
 mod names;
 mod order;
 mod outdated;

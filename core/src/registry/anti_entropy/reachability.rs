@@ -135,7 +135,11 @@ impl Registry {
     pub(crate) fn next_call_out(&mut self, cx: &mut Context, members: &Members) -> Option<CallOut> {
         let (state, local) = (&mut self.reachability, &members.local);
         let is_member = members.others_alive() && !local.is_leaving() && !local.is_name_in_doubt();
-        if !is_member || !state.is_silent(cx) || state.is_cut_off(cx) || cx.config.push_pull.interval.is_none() {
+        if !is_member
+            || !state.is_silent(cx)
+            || state.is_cut_off(cx)
+            || cx.config.push_pull.interval.is_none()
+        {
             return None;
         }
         let is_small = members.known_len() <= SMALL_CLUSTER;

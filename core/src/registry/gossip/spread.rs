@@ -41,6 +41,9 @@ impl Registry {
     pub(crate) fn publish(&mut self, cx: &mut Context, cluster: &mut Cluster) {
         self.update_reachability_check(cx, &cluster.members);
         self.save_changes(cx);
+        if can_gossip(&cluster.members) {
+            self.fetch_lost_writes(cx, cluster);
+        }
         if let Some(orphans) = &mut self.orphans {
             orphans.follow(self.table.records());
         }

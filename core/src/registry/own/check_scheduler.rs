@@ -106,6 +106,21 @@ impl LocalRecords {
         }
     }
 
+    /// Gives a restored check a status that the log lacks. Its TTL keeps running.
+    pub(super) fn restore_status(
+        &mut self,
+        cx: &mut Context,
+        table: &mut Table,
+        id: &Text,
+        status: Health,
+        output: &Text,
+    ) {
+        let Some(Tracked { state, .. }) = self.checks.get_mut(id) else { return };
+        let before = state.status;
+        let changed = state.set(cx.now, status, output.clone());
+        self.on_changed(cx, table, id, before, changed);
+    }
+
     /// Handles a report for a TTL check.
     pub(crate) fn report(
         &mut self,
@@ -125,6 +140,7 @@ impl LocalRecords {
         let changed = reported.ok_or_else(|| RegistryError::NotTtl(id.to_string()))?;
         self.on_changed(cx, table, &Text::from(id), before, changed);
         self.record_running(cx);
+        self.mark_current(&self.key(Kind::Check, id));
         Ok(())
     }
 

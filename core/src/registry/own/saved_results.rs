@@ -5,7 +5,7 @@
 //!
 //! The heartbeat is written every 4 s, and once more with `Command::AnnounceRestart`. If the last one is more than 10 s
 //! old at startup, or is older than `registry.host_uptime_secs`, probe checks are critical until their first result.
-//! Otherwise, their results and thresholds keep applying. If the system clock was stepped during the previous run, the
+//! Otherwise, their results and thresholds keep applying. If the system clock was stepped while the agent was down, the
 //! step counts as downtime.
 
 use core::time::Duration;

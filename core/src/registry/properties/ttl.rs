@@ -108,6 +108,7 @@ impl Registry {
     }
 
     pub(crate) fn on_clock(&mut self, cx: &Context, wall: Duration) {
+        self.own.on_clock(cx, wall);
         for key in self.suspensions.as_mut().map(|it| it.on_clock(cx.now, wall)).unwrap_or_default() {
             self.keep_if_time_is_left(cx, &key);
         }
