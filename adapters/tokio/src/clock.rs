@@ -1,7 +1,7 @@
 //! The runtime's monotonic time as the core's, and the one timer on it.
 
 use std::fmt;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use tidings_core::Time;
 
@@ -24,6 +24,27 @@ impl Clock {
 
     fn instant(self, time: Time) -> Option<Instant> {
         self.origin.checked_add(time.since(Time::ZERO))
+    }
+}
+
+/// Notices when the wall clock is stepped, by comparing it with the monotonic clock.
+#[derive(Debug, Default)]
+pub(crate) struct StepDetector {
+    /// Both clocks at the last step.
+    last: Option<(Time, Duration)>,
+}
+
+impl StepDetector {
+    const STEP_MIN: Duration = Duration::from_secs(1);
+
+    /// The first reading counts as a step.
+    pub(crate) fn is_step(&mut self, now: Time, wall: Duration) -> bool {
+        let expected = self.last.map(|(then, wall_then)| wall_then.saturating_add(now.since(then)));
+        let is_step = expected.is_none_or(|expected| expected.abs_diff(wall) >= Self::STEP_MIN);
+        if is_step {
+            self.last = Some((now, wall));
+        }
+        is_step
     }
 }
 

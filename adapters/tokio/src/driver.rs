@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, UNIX_EPOCH};
 
 use tidings_core::requests::RequestCommand;
 use tidings_core::{
@@ -22,7 +22,7 @@ use tokio::sync::{mpsc, oneshot};
 use crate::accept::{Acceptor, Incoming};
 use crate::actor::{ActorWork, AnyActor};
 use crate::checks::Checks;
-use crate::clock::{Clock, Timer};
+use crate::clock::{Clock, StepDetector, Timer};
 use crate::completion::Completion;
 use crate::error::Error;
 use crate::events::{AnswerSender, Notice, Publisher};
@@ -80,6 +80,7 @@ pub(crate) struct Waiters {
     failed: Vec<(StreamId, String)>,
     /// The node has requested the wall-clock time.
     reads_clock: bool,
+    clock_steps: StepDetector,
     next_token: u64,
     /// The leave that is under way.
     leave: Option<Token>,
@@ -113,6 +114,7 @@ impl<R: Runtime> Driver<R> {
         if let Some(actor) = &mut self.actor {
             actor.start(self.now, &self.node);
         }
+        self.follow_wall_clock();
         self.settle();
         let (mut wakes, mut turns) = (0_u32, RoundRobin::default());
         while self.shared.left.get().is_none() {
@@ -123,6 +125,7 @@ impl<R: Runtime> Driver<R> {
                 Err(failure) => return failure,
             }
             self.follow_host();
+            self.follow_wall_clock();
             self.settle();
             wakes += 1;
             if wakes == WAKES_MAX {
@@ -152,6 +155,21 @@ impl<R: Runtime> Driver<R> {
             }
         };
         self.events.send(notice);
+    }
+
+    /// Notifies the node of a step of the wall clock, if it saves times that the next run compares with that clock.
+    fn follow_wall_clock(&mut self) {
+        if self.shared.config.registry.durable {
+            let wall = self.wall_clock();
+            if self.pending.clock_steps.is_step(self.clock.now(&self.runtime), wall) {
+                self.input(Input::Clock(wall));
+            }
+        }
+    }
+
+    /// The time since the Unix epoch. A clock that was never set may stand before 1970.
+    fn wall_clock(&self) -> Duration {
+        self.runtime.wall_clock().duration_since(UNIX_EPOCH).unwrap_or_default()
     }
 
     fn advertise(&mut self, addr: SocketAddr) {
@@ -362,9 +380,7 @@ impl<R: Runtime> Driver<R> {
             if let Some((id, text)) = self.pending.failed.pop() {
                 self.follow_up(Input::Stream { id, event: StreamEvent::Failed(&text) });
             } else if std::mem::take(&mut self.pending.reads_clock) {
-                // A clock that was never set may stand before 1970.
-                let since_epoch = self.runtime.wall_clock().duration_since(UNIX_EPOCH).unwrap_or_default();
-                self.follow_up(Input::Clock(since_epoch));
+                self.follow_up(Input::Clock(self.wall_clock()));
                 if let Some(host) = &self.host {
                     self.follow_up(Input::Network(host.network(self.node.advertised().ip())));
                 }

@@ -1,6 +1,8 @@
 //! The driver's integration tests.
 
 #[cfg(feature = "rt")]
+mod clock_steps;
+#[cfg(feature = "rt")]
 mod cluster;
 #[cfg(feature = "rt")]
 mod conformance;
