@@ -88,14 +88,18 @@ impl DataDir {
     ) {
         let warn = move |text| drop(node.send(Completion::DataDirWarning(text)));
         self.warnings.drain(..).for_each(&warn);
-        let mut alarm = runtime.alarm();
-        loop {
+        let (mut alarm, mut has_stopped) = (runtime.alarm(), false);
+        while !has_stopped {
             let mut batch = Vec::new();
             alarm.set(runtime.now() + Writer::RECHECK);
             tokio::select! {
                 biased;
-                count = self.requests.recv_many(&mut batch, Writer::BATCH_MAX) => if count == 0 { break },
+                count = self.requests.recv_many(&mut batch, Writer::BATCH_MAX) => has_stopped = count == 0,
                 () = alarm.rings() => {}
+            }
+            // Failed writes get a last attempt.
+            if has_stopped && self.writer.problem().is_none() {
+                break;
             }
             let ((sender, written), warn) = (oneshot::channel(), warn.clone());
             // The lock goes along, so that a write which outlives the runtime still excludes other nodes.
@@ -109,7 +113,7 @@ impl DataDir {
             let Ok(dir) = written.await else { return };
             self = dir;
         }
-        let _ = saved.send(self.writer.failure.take().map_or(Ok(()), Err));
+        let _ = saved.send(self.writer.unsaved().map_or(Ok(()), Err));
     }
 }
 

@@ -50,6 +50,33 @@ impl AppendFile {
         })
     }
 
+    /// Replaces the content in place, which needs no free space on most file systems. Keeps as much of `bytes` as fits, and
+    /// returns that length. The file must not be in append mode.
+    pub(super) fn overwrite(&mut self, bytes: &[u8]) -> io::Result<u64> {
+        (self.disk.before_write)(0, None)?;
+        self.torn_at = None;
+        self.file.rewind()?;
+        // The position tells how far a failed write has come.
+        let _ = self.file.write_all(bytes);
+        let written = self.file.stream_position()?;
+        self.file.set_len(written)?;
+        self.file.sync_all()?;
+        // A copy-on-write file system may have room now that the old content is gone.
+        if let Some(rest) = bytes.get(written as usize..).filter(|rest| !rest.is_empty()) {
+            let _ = self.file.write_all(rest);
+            self.file.sync_all()?;
+        }
+        self.file.stream_position()
+    }
+
+    pub(super) fn size(&self) -> io::Result<u64> {
+        Ok(self.file.metadata()?.len())
+    }
+
+    pub(super) fn clear(&mut self) -> io::Result<()> {
+        self.file.set_len(0).and_then(|()| self.file.sync_all())
+    }
+
     fn repair(&mut self) -> io::Result<()> {
         if let Some(len) = self.torn_at {
             self.file.set_len(len)?;

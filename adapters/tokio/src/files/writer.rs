@@ -14,7 +14,7 @@ use crate::persist::{PersistReply, PersistRequest};
 pub enum Report {
     /// A file was removed, and is written again.
     Repaired(String),
-    /// Writes have begun to fail.
+    /// Writes have begun to fail, or fail in another way.
     Failing(String),
     Recovered,
 }
@@ -31,8 +31,10 @@ pub struct Writer {
     keyring: Option<KeyringFile>,
     registrations: Option<RegistrationLog>,
     snapshot: Option<SnapshotFile>,
-    /// Why writes are failing.
-    pub(crate) failure: Option<String>,
+    /// Why the last write of the snapshot has failed.
+    snapshot_failure: Option<String>,
+    /// The last problem that was reported.
+    problem: Option<String>,
 }
 
 impl Writer {
@@ -40,7 +42,7 @@ impl Writer {
     pub const QUEUE_MAX: usize = 4096;
     /// Maximum requests in a batch, whose records are appended in one write.
     pub const BATCH_MAX: usize = 256;
-    /// Time without requests after which removed files are restored and failed writes of the snapshot are retried.
+    /// Time without requests after which removed files are restored and failed writes are retried.
     pub const RECHECK: Duration = Duration::from_secs(3);
 
     pub const fn new(
@@ -48,7 +50,7 @@ impl Writer {
         registrations: Option<RegistrationLog>,
         snapshot: Option<SnapshotFile>,
     ) -> Self {
-        Writer { keyring, registrations, snapshot, failure: None }
+        Writer { keyring, registrations, snapshot, snapshot_failure: None, problem: None }
     }
 
     pub const fn has_files(&self) -> bool {
@@ -57,31 +59,36 @@ impl Writer {
 
     /// Blocks until a batch is written, and replies to its requests. An empty batch only repairs the files.
     pub fn write(&mut self, batch: Vec<PersistRequest>, report: &dyn Fn(Report)) {
-        match self.try_write(batch, report) {
-            Some(failure) if self.failure.is_none() => {
-                self.failure = Some(failure.clone());
-                report(Report::Failing(failure));
-            }
-            None if self.failure.is_some()
-                && !self.registrations.as_ref().is_some_and(RegistrationLog::has_failed) =>
-            {
-                self.failure = None;
-                report(Report::Recovered);
-            }
-            _ => {}
+        self.write_batch(batch, report);
+        let problem = self.registrations.as_ref().and_then(RegistrationLog::problem);
+        let problem = problem.or_else(|| self.snapshot_failure.clone());
+        if problem != self.problem {
+            report(problem.clone().map_or(Report::Recovered, Report::Failing));
+            self.problem = problem;
         }
     }
 
-    /// Writes a batch. Returns an error to report, if any.
-    fn try_write(&mut self, batch: Vec<PersistRequest>, report: &dyn Fn(Report)) -> Option<String> {
+    /// Why writes are failing, or succeed only thanks to reserved space.
+    pub fn problem(&self) -> Option<&str> {
+        self.problem.as_deref()
+    }
+
+    /// Why the files lack the last changes, if they do.
+    pub(crate) fn unsaved(&self) -> Option<String> {
+        let registrations = self.registrations.as_ref().and_then(RegistrationLog::unsaved);
+        registrations.or_else(|| self.snapshot_failure.clone())
+    }
+
+    fn write_batch(&mut self, batch: Vec<PersistRequest>, report: &dyn Fn(Report)) {
         let (mut pending, mut snapshot_batch) = (WriteBatch::default(), WriteBatch::default());
-        let (mut failure, mut snapshot, mut flushes) = (None, Ok(()), false);
-        match self.registrations.as_mut().map_or(Ok(false), RegistrationLog::restore) {
-            Ok(true) => {
-                report(Report::Repaired("registrations.log was removed and has been recreated".into()))
+        let (mut snapshot, mut flushes) = (Ok(()), false);
+        if let Some(log) = &mut self.registrations {
+            if !batch.iter().any(|it| matches!(it.persist, Persist::Registry { .. })) {
+                log.retry();
             }
-            Ok(false) => {}
-            Err(error) => failure = Some(error),
+            if log.restore() {
+                report(Report::Repaired("registrations.log was removed and has been recreated".into()));
+            }
         }
         for PersistRequest { persist, reply, .. } in batch {
             match (persist, &mut self.registrations) {
@@ -112,8 +119,7 @@ impl Writer {
                 }
                 (Persist::Registry { bytes, replace: true, .. }, Some(log)) => {
                     // The new content includes the pending appends.
-                    let result = log.replace(&bytes);
-                    failure = result.clone().err().or(failure);
+                    let result = log.replace(bytes);
                     pending.bytes.clear();
                     pending.replies.drain(..).chain(reply).for_each(|reply| reply.done(result.clone()));
                 }
@@ -130,11 +136,9 @@ impl Writer {
         }
         if let (Some(log), false) = (&mut self.registrations, pending.bytes.is_empty()) {
             let result = log.append(&pending.bytes);
-            failure = result.clone().err().or(failure);
             pending.replies.into_iter().for_each(|reply| reply.done(result.clone()));
         }
-        let failure = failure.map(|error| format!("Cannot write registrations: {error}"));
-        failure.or(snapshot.err().map(|error| format!("Cannot write the snapshot: {error}")))
+        self.snapshot_failure = snapshot.err().map(|error| format!("Cannot write the snapshot: {error}"));
     }
 }
 

@@ -224,9 +224,19 @@ impl ConfigServices {
             {
                 let node = self.catalog.node().clone();
                 running.spawn(task::boxed(async move {
-                    node.register(RegistryCommand::Configured(command.into()))
-                        .await
-                        .map_err(|error| Refused { what, error })
+                    let registers = matches!(
+                        command,
+                        RegistryCommand::Register { .. } | RegistryCommand::RegisterCheck(_)
+                    );
+                    match node.register(RegistryCommand::Configured(command.into())).await {
+                        // The next start registers it again, so a failing disk need not stop this one.
+                        Err(Error::Command(CommandError::Registry(RegistryError::NotKept(_))))
+                            if registers =>
+                        {
+                            Ok(())
+                        }
+                        result => result.map_err(|error| Refused { what, error }),
+                    }
                 }));
             }
             match running.join_next().await {
