@@ -1,17 +1,27 @@
 //! The agent's access to files, through the driver's code and a disk that the simulation can fail.
 
-use std::fs;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+use std::time::Duration;
+use std::{fs, io};
 
 use nix::unistd::{AccessFlags, access};
 pub use tidings_tokio::files::{AppendError, AppendFile};
 use tidings_tokio::files::{Disk, temporary, write_in_place};
+use tokio::task::AbortHandle;
+use tokio::time::timeout;
 
 use crate::env;
 use crate::util::errors::FileError;
+use crate::util::mutex::lock;
 use crate::util::text;
 
 pub const DISK: Disk = Disk { before_write: env::before_write };
+/// How long a caller waits for a write in the background.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The writes that have timed out, by file. They cannot be canceled.
+static OVERDUE: Mutex<BTreeMap<PathBuf, AbortHandle>> = Mutex::new(BTreeMap::new());
 
 /// The agent's released errors contain the type from `tidings-net`, on which the driver does not depend.
 pub fn convert(error: tidings_tokio::files::FileError) -> FileError {
@@ -25,11 +35,32 @@ pub fn open_for_append(path: &Path) -> Result<AppendFile, FileError> {
 /// Replaces a file: writes and syncs a temporary file beside it, then renames that.
 ///
 /// # Errors
-/// An I/O error, with the path. The old file is unchanged.
+/// An I/O error, with the path. The old file is unchanged, unless the write has timed out and finishes later.
 pub async fn replace(path: PathBuf, text: String) -> Result<(), FileError> {
+    write_in_background(path, move |path| replace_now(path, text.as_bytes())).await
+}
+
+/// Runs a write to `path` on a thread that may block.
+///
+/// # Errors
+/// The write has failed or timed out. After a timeout, further writes to the file fail until that one has ended, because it
+/// could overwrite them.
+pub async fn write_in_background(
+    path: PathBuf,
+    write: impl FnOnce(&Path) -> Result<(), FileError> + Send + 'static,
+) -> Result<(), FileError> {
+    let hung = |path, why: &str| FileError::new("write", path, io::Error::other(why));
+    lock(&OVERDUE).retain(|_, task| !task.is_finished());
+    if lock(&OVERDUE).contains_key(&path) {
+        return Err(hung(path, "the disk is not responding"));
+    }
     let file = path.clone();
-    let task = env::spawn_blocking(move || replace_now(&file, text.as_bytes()));
-    task.await.unwrap_or_else(|error| Err(FileError::new("write", path, error.into())))
+    let mut task = env::spawn_blocking(move || write(&file));
+    let Ok(result) = timeout(WRITE_TIMEOUT, &mut task).await else {
+        lock(&OVERDUE).insert(path.clone(), task.abort_handle());
+        return Err(hung(path, "the disk is not responding, but may still finish the write"));
+    };
+    result.unwrap_or_else(|error| Err(FileError::new("write", path, error.into())))
 }
 
 /// Blocking version of [`replace`].

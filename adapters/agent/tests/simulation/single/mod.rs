@@ -42,3 +42,12 @@ fn has_status(world: &mut World, host: usize, status: u16) {
 fn logs(world: &mut World, host: usize, text: &str) {
     world.eventually(text, |world| world.count_logged(host, text) > 0);
 }
+
+#[test]
+fn a_write_to_a_hung_disk_ends_with_an_unknown_result() {
+    let mut world = cluster();
+    world.disk(HOST, |disk| disk.sync_time = super::harness::secs(1000));
+    let reply = world.put(HOST, "/v1/kv/x", "2");
+    assert!(reply.status == 500 && reply.text().contains("disk is not responding"), "{}", reply.text());
+    assert_eq!(world.value(OTHER, "x"), "1");
+}

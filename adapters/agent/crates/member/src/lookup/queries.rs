@@ -14,7 +14,7 @@ use tidings_agent_store::first_index;
 use tokio::sync::watch;
 
 use super::query::PreparedQuery;
-use super::query_files::{SharedFiles, encode_list, parse_list, write_in_background};
+use super::query_files::{SharedFiles, encode_list, parse_list};
 use super::query_history::History;
 use super::query_set::{Changes, Draft, QuerySet};
 use super::regexps::Regexps;
@@ -100,7 +100,7 @@ impl Queries {
         own.apply(changes);
         if let Some(path) = self.path.clone() {
             let json = encode_list(&own);
-            let written = write_in_background(path, move |path| files::replace_now(path, &json)).await;
+            let written = files::write_in_background(path, move |path| files::replace_now(path, &json)).await;
             written.map_err(|error| error.to_string())?;
         }
         *lock(&self.own) = Arc::new(own);

@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 
 use ring::digest::{SHA256, digest};
 use serde_json::Value;
+use tidings_agent_runtime::files::{self, write_in_background};
 use tidings_agent_runtime::util::errors::FileError;
-use tidings_agent_runtime::{env, files};
 use tidings_agent_web::response;
 
 use super::query_set::{Changes, QuerySet};
@@ -27,16 +27,6 @@ pub(super) fn parse_list(json: &[u8]) -> QuerySet {
 
 pub(super) fn encode_list(queries: &QuerySet) -> Vec<u8> {
     response::written(&queries.iter().collect::<Vec<_>>()).into()
-}
-
-/// Runs a write to `path` on a thread that may block.
-pub(super) async fn write_in_background(
-    path: PathBuf,
-    write: impl FnOnce(&Path) -> Result<(), FileError> + Send + 'static,
-) -> Result<(), FileError> {
-    let file = path.clone();
-    let task = env::spawn_blocking(move || write(&file));
-    task.await.unwrap_or_else(|error| Err(FileError::new("write", path, error.into())))
 }
 
 fn log_header(list: &[u8]) -> Vec<u8> {

@@ -38,6 +38,10 @@ use super::types::{ReadTarget, StoreError, WaitOptions, empty, first_index, offl
 
 /// Pause between attempts to expire sessions while writes fail.
 const PAUSE: Duration = Duration::from_secs(1);
+/// How long a request waits for the disk. Its commit stays queued.
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(30);
+/// The same for a large request, such as a restore.
+const LARGE_COMMIT_TIMEOUT: Duration = Duration::from_secs(600);
 
 pub struct Local {
     shared: Arc<Shared>,
@@ -146,7 +150,9 @@ impl Local {
         request: impl FnOnce(&mut Store, Time, Room) -> (T, Option<Commit>) + Send + 'static,
     ) -> Result<T, StoreError> {
         let (result, wait) = self.shared.execute(is_large, request).await?;
-        wait.durable().await.map(|()| result)
+        let limit = if is_large { LARGE_COMMIT_TIMEOUT } else { COMMIT_TIMEOUT };
+        let hung = |_| StoreError::Unknown("the store host's disk is not responding".into());
+        tokio::time::timeout(limit, wait.durable()).await.map_err(hung)?.map(|()| result)
     }
 
     pub(super) fn room(&self) -> Room {
