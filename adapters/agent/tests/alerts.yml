@@ -217,6 +217,20 @@ tests:
               summary: The HTTPS certificate of a has less than 14 days left
               description: Renew the certificate in http_cert_file, and run `tidings reload`. With bundles, use `tidings init`.
 
+  - name: a failing disk is reported, but a short failure is not
+    interval: 1m
+    input_series:
+      - { series: 'tidings_agent_disk_failing{job="j", instance="a"}', values: "0 1 0x3 1x10" }
+    alert_rule_test:
+      - { alertname: TidingsDiskFailing, eval_time: 3m, exp_alerts: [] }
+      - alertname: TidingsDiskFailing
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { job: j, instance: a, severity: warning }
+            exp_annotations:
+              summary: The disk of the agent at a is full, failing or hung
+              description: Run `tidings doctor` on that host. Free some space or repair the disk before you restart the agent.
+
   - name: a stale catalog is reported, but short delays are not
     interval: 1m
     input_series:

@@ -261,6 +261,15 @@ groups:
             At its share, an agent rejects new registrations. Look for a client on that node that never deregisters its
             instances, or raise timings.registry.records_bytes_max on every agent.
 
+      - alert: TidingsDiskFailing
+        expr: tidings_agent_disk_failing > 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: The disk of the agent at {{ $labels.instance }} is full, failing or hung
+          description: Run `tidings doctor` on that host. Free some space or repair the disk before you restart the agent.
+
       - alert: TidingsAgentDegraded
         expr: avg_over_time(tidings_memberlist_health_score[5m]) > 1
         for: 10m

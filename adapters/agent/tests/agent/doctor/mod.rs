@@ -5,6 +5,7 @@ mod catalog;
 mod dev;
 mod join;
 mod members;
+mod nodes;
 mod renames;
 pub(crate) mod settings;
 mod store;

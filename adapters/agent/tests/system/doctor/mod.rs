@@ -1,3 +1,4 @@
 //! The `doctor` tests that need other programs, root or long timers.
 
+mod disk;
 mod etcd;

@@ -8,6 +8,7 @@ pub mod finding;
 pub(crate) mod join;
 pub mod local;
 mod members;
+mod names;
 mod other_stores;
 mod recent;
 mod results;
@@ -67,6 +68,8 @@ pub(crate) async fn run(operator: Operator, _request: Request) -> Result<DoctorR
             answer.doubt_outage_if_cut_off();
             answer.findings.extend(catalog::findings(control, &evidence.witnesses).await);
             answer.findings.extend(zones::finding(&operator));
+            answer.findings.extend(names::findings(&operator));
+            answer.findings.extend(zones::missing(&operator, &members));
             answer.findings.extend(of_configuration(&operator).chain(border));
             let own_name = &control.node().config().name;
             answer.suggestions.extend(operator.consul.suggestions(own_name));

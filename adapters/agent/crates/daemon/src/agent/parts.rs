@@ -25,7 +25,7 @@ use tidings_agent_member::control::Control;
 use tidings_agent_member::federation::{self, Gateway};
 use tidings_agent_member::lookup::Lookups;
 use tidings_agent_member::persist::data_dir::{DataDir, QUERIES};
-use tidings_agent_member::persist::{self, DataError, SnapshotMembers};
+use tidings_agent_member::persist::{self, DataError, DiskStatus, SnapshotMembers};
 use tidings_agent_runtime::log::Log;
 use tidings_agent_runtime::threads::NodeThread;
 use tidings_agent_runtime::util::mutex::lock;
@@ -76,6 +76,7 @@ pub(super) struct BoundParts {
     checks: Option<ProbeQueue>,
     /// The agent is about to join a cluster.
     joins: bool,
+    disk: DiskStatus,
     writer: Option<JoinHandle<()>>,
 }
 
@@ -127,6 +128,7 @@ impl BoundParts {
             core.requests.open_max = core.requests.open_max.saturating_add(STREAMS_MAX);
             core.requests.per_member_max = core.requests.per_member_max.saturating_add(STREAMS_MAX);
         }
+        let disk = writer.status.clone();
         let writer = writer.spawn(options);
         let checks = registry.is_on().then(|| ProbeQueue::build(options));
         let has_seeds = !(config.start_join.is_empty() && config.retry_join.is_empty());
@@ -146,6 +148,7 @@ impl BoundParts {
                 self_checks,
                 checks,
                 joins,
+                disk,
                 writer,
             },
             members,
@@ -162,6 +165,7 @@ impl BoundParts {
         let (registry, control, log) = (&config.registry, &operator.control, operator.control.log());
         control.store().tls().install(self.store_tls);
         self.agent_tokens.install(control.gate());
+        operator.local.disk.get_or_init(|| self.disk);
         let mut parts = Parts {
             store: self.store.backend,
             writer: self.writer,

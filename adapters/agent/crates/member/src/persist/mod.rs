@@ -20,6 +20,7 @@ use tokio::sync::oneshot;
 use self::data_dir::DataDir;
 pub use self::error::DataError;
 use self::error::from_load_error;
+pub use self::writer::DiskStatus;
 use self::writer::WriterTask;
 
 /// The members that the previous run knew.
@@ -83,5 +84,6 @@ pub fn restore(
     let encode = |keys: &[_]| render_keyring(keys).into_bytes();
     let keyring = config.keyring_file.clone().map(|path| KeyringFile { disk: DISK, path, encode });
     let writer = Writer::new(keyring, registration_log, snapshot);
-    Ok((WriterTask { writer, _data: data.cloned(), log: log.clone() }, SnapshotMembers { known, late }))
+    let task = WriterTask { writer, _data: data.cloned(), log: log.clone(), status: DiskStatus::default() };
+    Ok((task, SnapshotMembers { known, late }))
 }

@@ -27,6 +27,8 @@ const SECTIONS: &[(&str, &[Row])] = &[
         ("tls.certificate.expiry.timestamp.seconds", Gauge, "seconds",
             "Unix time at which the first certificate in the HTTPS server's chain expires. Reported only with HTTPS"),
         ("process.resident_memory.bytes", Gauge, "bytes", "Resident memory (RSS) of the agent"),
+        ("agent.disk.failing", Gauge, "none",
+            "1 while writes of the agent's registrations or snapshot fail, hang or need reserved space, and otherwise 0"),
     ]),
     ("Members", &[
         ("serf.members", Gauge, "members", "Members known to this agent, including itself and members that failed or left"),

@@ -55,6 +55,8 @@ async fn collect(api: &ConsulApi, caller: &Caller) -> Vec<Family> {
     ];
     let handlers = api.operator.as_ref().map(|operator| &operator.handlers);
     gauges.extend(handlers.map(|handlers| ("agent.handlers.waiting", handlers.waiting() as u64)));
+    let disk = api.operator.as_ref().and_then(|operator| operator.local.disk_problem());
+    gauges.push(("agent.disk.failing", u64::from(disk.is_some())));
     let validity = api.operator.as_ref().and_then(|operator| operator.local.certificates.get()?.validity());
     gauges.extend(validity.map(|it| {
         ("tls.certificate.expiry.timestamp.seconds", it.not_after.timestamp().try_into().unwrap_or(0))

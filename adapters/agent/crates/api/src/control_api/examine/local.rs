@@ -1,4 +1,4 @@
-//! Findings that only this agent knows about: its last reload, certificate, DNS recursors, handlers and log file.
+//! Findings that only this agent knows about: its disk, last reload, certificate, DNS recursors, handlers and log file.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
@@ -8,10 +8,12 @@ use tidings_agent_member::dns_status::LookupProbe;
 use tidings_agent_member::dns_status::recursor_health::RecursorHealth;
 use tidings_agent_member::handlers::Handlers;
 use tidings_agent_member::handlers::watch::WatchStatuses;
+use tidings_agent_member::persist::DiskStatus;
 use tidings_agent_runtime::log::LogFileProblem;
 use tidings_agent_runtime::util::mutex::lock;
 use tidings_agent_store::service::StoreService;
 use tidings_agent_web::tls::Certificates;
+use tidings_core::registry::catalog::Catalog;
 
 use super::access;
 use super::finding::{Finding, abridged};
@@ -56,6 +58,7 @@ pub struct LocalState {
     pub handlers: OnceLock<Weak<Handlers>>,
     pub watches: OnceLock<WatchStatuses>,
     pub log_file: OnceLock<LogFileProblem>,
+    pub disk: OnceLock<DiskStatus>,
     pub(crate) store: OnceLock<Weak<StoreService>>,
     /// Set in Consul mode.
     pub(crate) consul_stats: OnceLock<Box<dyn Fn() -> Sections + Send + Sync>>,
@@ -84,6 +87,14 @@ impl LocalState {
         self.watches.get().map(WatchStatuses::counts).unwrap_or_default()
     }
 
+    pub(crate) fn disk_problem(&self) -> Option<String> {
+        self.disk.get()?.problem()
+    }
+
+    pub(super) fn catalog(&self) -> Option<Arc<Catalog>> {
+        Some(self.store.get()?.upgrade()?.context().catalog.snapshot())
+    }
+
     fn recursor_problem(&self) -> Option<String> {
         let failing = self.recursors.get()?.failing();
         let failing: Vec<_> = failing
@@ -102,6 +113,12 @@ impl LocalState {
 
     pub(super) fn findings(&self, own_name: &str) -> impl Iterator<Item = Finding> {
         let problems = [
+            (
+                "disk",
+                self.disk_problem(),
+                "Free some space, or repair the disk. The agent retries by itself. Restart it only after this finding \
+                 has cleared, or it may lose registrations.",
+            ),
             (
                 "certificate",
                 self.certificate_problem(),

@@ -13,6 +13,8 @@ pub(super) struct SelfCheck {
     pub(super) findings: Vec<Finding>,
     /// The agent could not try a lookup or a read yet.
     pub(super) is_starting: bool,
+    /// `dns_config.zone_key`, if the agent serves DNS.
+    pub(super) zone_key: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]

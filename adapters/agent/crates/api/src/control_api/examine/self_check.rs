@@ -4,6 +4,7 @@ use std::sync::Weak;
 use std::time::Duration;
 
 use tidings_agent_runtime::task;
+use tidings_agent_runtime::util::mutex::lock;
 use tidings_agent_store::tracker::StoreState;
 use tidings_agent_web::response::written;
 use tidings_tokio::MemberReply;
@@ -42,6 +43,7 @@ async fn run(operator: &Operator) -> SelfCheck {
 
 pub(super) async fn read_store(Operator { control, local, .. }: &Operator) -> SelfCheck {
     let (config, store) = (control.node().config(), local.store.get().and_then(Weak::upgrade));
+    let zone_key = local.dns.get().and_then(|_| lock(&local.zone_key).clone());
     let rejects_lookups = || store.as_ref().is_some_and(|it| it.context().catalog.may_reject_lookups());
     let was_rejecting = rejects_lookups();
     let started = async {
@@ -55,7 +57,11 @@ pub(super) async fn read_store(Operator { control, local, .. }: &Operator) -> Se
         || control.store().state() == StoreState::Starting
     {
         let finding = (was_rejecting && rejects_lookups()).then(|| not_ready(&config.name));
-        return SelfCheck { findings: Vec::from_iter(finding), is_starting: config.registry.enabled };
+        return SelfCheck {
+            findings: Vec::from_iter(finding),
+            is_starting: config.registry.enabled,
+            zone_key,
+        };
     }
     let error = match (control.store().state(), store) {
         // Retries would only delay the report.
@@ -68,7 +74,7 @@ pub(super) async fn read_store(Operator { control, local, .. }: &Operator) -> Se
                       reach the servers' gossip port over TCP.";
         Finding::new(STORE_REQUESTS, vec![config.name.clone()], seen, advice)
     });
-    SelfCheck { findings: Vec::from_iter(finding), is_starting: false }
+    SelfCheck { findings: Vec::from_iter(finding), is_starting: false, zone_key }
 }
 
 fn not_ready(name: &str) -> Finding {
