@@ -147,9 +147,12 @@ impl Lookup<'_> {
     fn servers(&self) -> (Vec<Record>, Vec<Record>) {
         let agent = &self.zone.agent;
         let others = self.catalog.name_servers_from(agent).filter(|node| **node.name() != **agent);
-        let named = |node: &Node| self.domain.node(node.name()).filter(|_| self.sees_node(node));
+        let named = |node: &Node| self.node_name(Host::Catalog(node)).filter(|_| self.sees_node(node));
         let mut servers: Vec<Name> = others.filter_map(named).take(OTHER_SERVERS).collect();
-        servers.extend(self.domain.node(agent).filter(|_| self.caller.sees_on(agent, "")));
+        if self.caller.sees_on(agent, "") {
+            let own = self.catalog.node(agent).and_then(|node| self.node_name(Host::Catalog(node)));
+            servers.push(own.unwrap_or_else(|| self.domain.server.clone()));
+        }
         fastrand::shuffle(&mut servers);
         let ttl = self.config.node_ttl;
         let record =
@@ -162,7 +165,10 @@ impl Lookup<'_> {
         // The apex of the reverse zone is unknown, so there is no SOA record.
         let empty = Reply::of(Vec::new());
         let Some(addr) = addr else { return Outcome::NotAuthoritative(empty) };
-        let node = || self.domain.node(self.catalog.nodes_at(addr).find(|it| self.sees_node(it))?.name());
+        let node = || {
+            let node = self.catalog.nodes_at(addr).find(|it| self.sees_node(it))?;
+            self.node_name(Host::Catalog(node)).or_else(|| self.domain.address(addr))
+        };
         let service = || {
             self.domain
                 .service(&self.catalog.instances_at(addr).find(|it| self.sees_instance(it))?.service.name)
@@ -324,7 +330,7 @@ impl Lookup<'_> {
                 match target_addr {
                     Some(addr) => {
                         // A name that encodes an address has only that one.
-                        let is_node = || self.domain.node(host.name()).is_some_and(|name| name == target);
+                        let is_node = || self.node_name(host).is_some_and(|name| name == target);
                         let mut all = host.tagged(self.is_translated(host));
                         if all != [None; 2] && !is_node() {
                             all = [None; 2];
@@ -343,7 +349,7 @@ impl Lookup<'_> {
             if self.config.node_meta_txt
                 && reply.additionals.len() < self.records_max
                 && nodes.insert(host.name())
-                && let Some(owner) = self.domain.node(host.name())
+                && let Some(owner) = self.node_name(host)
             {
                 reply.additionals.extend(self.texts(&owner, host, ttl));
             }
@@ -359,11 +365,15 @@ impl Lookup<'_> {
         let own = !instance.address.is_empty();
         match instance.target() {
             Target::At(addr) if own => Some((self.domain.address(addr)?, Some(addr))),
-            Target::At(addr) => {
-                // A node whose name is invalid in DNS still has an address.
-                let name = self.domain.node(instance.host.name()).or_else(|| self.domain.address(addr))?;
-                Some((name, Some(addr)))
-            }
+            Target::At(addr) => match self.node_name(instance.host) {
+                Some(name) => Some((name, Some(addr))),
+                None => {
+                    // This is the address that the node's name would have resolved to.
+                    let tagged = instance.host.tagged(self.is_translated(instance.host));
+                    let addr = tagged[usize::from(addr.is_ipv6())].unwrap_or(addr);
+                    Some((self.domain.address(addr)?, Some(addr)))
+                }
+            },
             Target::Named(name) => Some((name, None)),
             Target::Nowhere => None,
         }

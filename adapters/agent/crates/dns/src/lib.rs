@@ -42,6 +42,7 @@ mod loops;
 mod maps;
 pub mod multicast;
 mod name;
+mod node_name;
 mod question;
 mod reach;
 mod record;

@@ -126,6 +126,20 @@ async fn nothing_that_changes_something_crosses() {
 }
 
 #[tokio::test]
+async fn the_srv_target_of_a_remote_node_with_capitals_is_its_address() {
+    let (one, two) = two().await;
+    for (node, address) in [("DB1", "10.2.0.8"), ("db2", "10.2.0.9")] {
+        let body = json!({"Node": node, "Address": address, "Service": {"Service": "db", "Port": 1}});
+        assert_eq!(send(two.http(), "PUT", "/v1/catalog/register", &[], &body.to_string()).await.status, 200);
+    }
+    until(one.http(), "/v1/health/service/db?dc=dc2", |it| it.status == 200 && ids(&it.json()).len() == 2)
+        .await;
+    let expected = ["0a020008.addr", "db2.node"]
+        .map(|it| format!("db.service.dc2.consul. 0 IN SRV 1 1 1 {it}.dc2.consul."));
+    assert_eq!(dig(&one.agents[0], "db.service.dc2.consul SRV").await.1, expected);
+}
+
+#[tokio::test]
 async fn dns_answers_as_it_does_there() {
     let (one, two) = two().await;
     for question in [

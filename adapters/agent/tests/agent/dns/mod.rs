@@ -2,6 +2,7 @@
 
 pub(crate) mod client;
 mod hostile;
+mod names;
 mod recorded;
 mod recursors;
 mod servers;
