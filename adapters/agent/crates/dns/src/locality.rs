@@ -10,9 +10,9 @@ use super::record::kind;
 /// Bounds the work per instance. Ignoring further zones only makes lookups spread sooner.
 const ZONES_MAX: usize = 16;
 
-/// The instances that a zone needs to keep its traffic: two thirds of an even share.
-const fn needed(instances: usize, zones: usize) -> usize {
-    (2 * instances).div_ceil(3 * zones)
+/// The weight that a zone needs to keep its traffic: two thirds of an even share.
+const fn needed(total_weight: u64, zones: usize) -> u64 {
+    (2 * total_weight).div_ceil(3 * zones as u64)
 }
 
 /// Whether an instance is certain to yield a record. A hostname may have no address.
@@ -30,7 +30,7 @@ fn is_same_zone(a: &str, b: &str) -> bool {
 }
 
 impl<'a> Lookup<'a> {
-    /// Removes the instances in other zones, if enough remain.
+    /// Removes the instances in other zones, if enough weight remains.
     pub(super) fn prefer_own_zone(&self, found: &mut Vec<Usable<'a>>, query_type: u16) {
         let Some(key) = self.zone_key.filter(|_| found.len() > 1) else { return };
         let Some(own) = self.catalog.node(&self.zone.agent).and_then(|it| zone_of(it, key)) else {
@@ -38,26 +38,30 @@ impl<'a> Lookup<'a> {
         };
         // Moves the local instances to the front. Nodes without a zone count as one more zone.
         let (mut local, mut zones, mut zone_count) = (0, [own; ZONES_MAX], 1);
+        let mut total_weight = 0;
         for index in 0..found.len() {
             let Host::Catalog(node) = found[index].host else { return };
             let zone = zone_of(node, key).unwrap_or_default();
+            let weight = u64::from(found[index].weight);
+            total_weight += weight;
             if is_same_zone(zone, own) {
                 found.swap(local, index);
                 local += 1;
-            } else if zone_count < ZONES_MAX && !zones[1..zone_count].iter().any(|it| is_same_zone(it, zone))
+            } else if weight > 0
+                && zone_count < ZONES_MAX
+                && !zones[1..zone_count].iter().any(|it| is_same_zone(it, zone))
             {
                 zones[zone_count] = zone;
                 zone_count += 1;
             }
         }
-        let needed = needed(found.len(), zone_count);
-        if (needed..found.len()).contains(&local)
-            && found[..local]
-                .iter()
-                .filter(|it| it.weight > 0 && has_record(it, query_type))
-                .nth(needed - 1)
-                .is_some()
-        {
+        // If all weights are 0, no zone is preferred.
+        let (needed, mut local_weight) = (needed(total_weight, zone_count).max(1), 0);
+        let has_enough = found[..local].iter().filter(|it| has_record(it, query_type)).any(|it| {
+            local_weight += u64::from(it.weight);
+            local_weight >= needed
+        });
+        if has_enough {
             found.truncate(local);
         }
     }

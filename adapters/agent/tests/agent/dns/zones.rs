@@ -71,6 +71,92 @@ fn a_zone_keeps_its_traffic_with_two_thirds_of_an_even_share() {
     agent.process.wait_for("DNS prefers no zone", 1);
 }
 
+/// An instance's zone, its `Passing` and `Warning` weights, and its status.
+type Weighted = (usize, (u16, u16), &'static str);
+
+/// Registers a service, and returns its A records by zone.
+fn answers_for(agent: &Agent, name: &str, instances: &[Weighted]) -> [usize; 4] {
+    for (number, (zone, (passing, warning), status)) in instances.iter().enumerate() {
+        let body = json!({
+            "Node": format!("n{zone}-{number}"), "Address": format!("10.0.{zone}.{number}"), "NodeMeta": {"az": ZONES[*zone]},
+            "Service": {"Service": name, "Weights": {"Passing": passing, "Warning": warning}},
+            "Check": {"CheckID": name, "Name": name, "ServiceID": name, "Status": status},
+        });
+        assert_eq!(agent.put("/v1/catalog/register", &body).status, 200);
+    }
+    let found = by_zone(agent, &format!("{name}.service"));
+    assert_eq!(answers(agent, &format!("{name}.service"), "SRV").len(), found.iter().sum::<usize>());
+    found
+}
+
+#[test]
+fn the_share_of_a_zone_counts_weights() {
+    let agent = Agent::start(&config(0, "az"), &[]);
+    let passing = |zone, weight| (zone, (weight, 1), "passing");
+    let warning = |zone, weight| (zone, (10, weight), "warning");
+    for (name, instances, expected) in [
+        ("canary", vec![passing(0, 1), passing(1, 99)], [1, 1, 0, 0]),
+        ("warning", vec![warning(0, 1), warning(0, 1), passing(1, 10), passing(1, 10)], [2, 2, 0, 0]),
+        (
+            "large",
+            vec![passing(0, 4), passing(1, 1), passing(1, 1), passing(1, 1), passing(1, 1)],
+            [1, 0, 0, 0],
+        ),
+        ("drained", [vec![passing(0, 1), passing(1, 1)], vec![warning(1, 0); 4]].concat(), [1, 0, 0, 0]),
+        ("drained-zone", vec![passing(0, 1), passing(1, 3), warning(2, 0)], [1, 1, 1, 0]),
+        ("all-drained", vec![warning(0, 0), warning(1, 0)], [1, 1, 0, 0]),
+        ("heaviest", vec![passing(0, 65535), passing(0, 65535), passing(1, 65535)], [2, 0, 0, 0]),
+    ] {
+        assert_eq!(answers_for(&agent, name, &instances), expected, "{name}");
+    }
+}
+
+/// The purpose of the rule, in terms of load: each zone that can serve requests also sends one unit of them. Keeping them
+/// local must not give an instance more than 1.5 times the load that its weight would get it without zones.
+fn may_stay_local(instances: &[Weighted]) -> bool {
+    let weight = |(_, (passing, warning), status): &Weighted| match *status {
+        "passing" => f64::from(*passing),
+        "warning" => f64::from(*warning),
+        _ => 0.0,
+    };
+    let by_zone =
+        [0, 1, 2, 3].map(|zone| instances.iter().filter(|it| it.0 == zone).map(weight).sum::<f64>());
+    let requests = by_zone.iter().filter(|it| **it > 0.0).count() as f64;
+    by_zone[0] > 0.0
+        && instances.iter().filter(|it| it.0 == 0).map(weight).all(|weight| {
+            let (if_local, if_spread) =
+                (weight / by_zone[0], requests * weight / by_zone.iter().sum::<f64>());
+            if_local <= 1.5 * if_spread + 1e-12
+        })
+}
+
+#[test]
+fn generated_layouts_stay_local_exactly_if_no_instance_is_overloaded() {
+    let (agent, mut rng) = (Agent::start(&config(0, "az"), &[]), fastrand::Rng::with_seed(1));
+    let mut outcomes = [0; 2];
+    for layout in 0..200 {
+        let zones = rng.usize(2..=ZONES.len());
+        let instances = Vec::from_iter((0..rng.usize(2..10)).map(|_| {
+            let weights = (rng.choice([1, 1, 2, 3, 10, 99]).unwrap(), rng.choice([0, 0, 1, 5]).unwrap());
+            (
+                rng.usize(..zones),
+                weights,
+                rng.choice(["passing", "passing", "warning", "warning", "critical"]).unwrap(),
+            )
+        }));
+        let is_local = may_stay_local(&instances);
+        let expected = [0, 1, 2, 3].map(|zone| {
+            instances
+                .iter()
+                .filter(|it| it.0 == zone && it.2 != "critical" && (zone == 0 || !is_local))
+                .count()
+        });
+        assert_eq!(answers_for(&agent, &format!("s{layout}"), &instances), expected, "{instances:?}");
+        outcomes[usize::from(is_local)] += 1;
+    }
+    assert!(outcomes.iter().all(|count| *count >= 50), "{outcomes:?}");
+}
+
 #[test]
 fn the_preference_never_hides_the_only_matching_instances() {
     let mut config = config(0, "az");
