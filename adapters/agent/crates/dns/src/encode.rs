@@ -68,7 +68,7 @@ pub(super) fn encode(request: &Request, part: &Part<'_>, style: Style) -> Vec<u8
         writer.record(record);
     }
     if let Some(edns) = edns {
-        writer.opt(edns, reply.rcode);
+        writer.opt(edns, reply.rcode, reply.depends_on_subnet);
     }
     writer.out
 }
@@ -90,7 +90,7 @@ pub(super) fn query(id: u16, bits: u16, question: (&Name, u16, u16), edns: Optio
     writer.word(class);
     if let Some(edns) = edns {
         // The client's subnet is not disclosed upstream.
-        writer.opt(&Edns { subnet: None, ..edns.clone() }, Rcode::NoError);
+        writer.opt(&Edns { subnet: None, ..edns.clone() }, Rcode::NoError, false);
         if edns.dnssec {
             let flags = writer.out.len() - 4;
             writer.out[flags] |= 0x80;
@@ -186,7 +186,7 @@ impl<'a> Writer<'a> {
         }
     }
 
-    fn opt(&mut self, edns: &Edns, rcode: Rcode) {
+    fn opt(&mut self, edns: &Edns, rcode: Rcode, depends_on_subnet: bool) {
         self.out.push(0);
         self.word(kind::OPT);
         self.word(edns.payload);
@@ -203,7 +203,9 @@ impl<'a> Writer<'a> {
             self.word(SUBNET);
             self.word(counted(4 + octets.len()));
             self.word(family);
-            self.out.extend_from_slice(&[prefix, prefix]);
+            // Scope 0 lets a resolver cache one answer for all of its clients (RFC 7871, section 7.2.1).
+            let scope = if depends_on_subnet { prefix } else { 0 };
+            self.out.extend_from_slice(&[prefix, scope]);
             self.out.extend_from_slice(octets);
         }
         self.measure(offset);

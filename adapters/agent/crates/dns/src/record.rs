@@ -115,13 +115,22 @@ pub(super) struct Reply {
     pub(super) counted: bool,
     /// Answers that could fit no message were already dropped.
     pub(super) shortened: bool,
+    /// A client in another subnet could get a different answer.
+    pub(super) depends_on_subnet: bool,
 }
 
 impl Reply {
     pub(super) fn of(answers: Vec<Record>) -> Reply {
-        let (authorities, additionals) = (Vec::new(), Vec::new());
-        let (rcode, authoritative) = (Rcode::NoError, true);
-        Reply { rcode, authoritative, answers, authorities, additionals, counted: false, shortened: false }
+        Reply {
+            rcode: Rcode::NoError,
+            authoritative: true,
+            answers,
+            authorities: Vec::new(),
+            additionals: Vec::new(),
+            counted: false,
+            shortened: false,
+            depends_on_subnet: false,
+        }
     }
 
     /// Retains at most one CNAME, and none beside addresses: an alias has no other records.

@@ -253,11 +253,12 @@ impl Responder {
             if more.is_empty() || listings.len() >= FOLLOWED_MAX {
                 // Resolvers would cache an empty answer, although the addresses may exist.
                 let has_failed = listings.values().any(|listing| matches!(listing, Err(Rcode::ServFail)));
-                return if has_failed && reply.answers.is_empty() {
-                    Reply::failed(Rcode::ServFail)
-                } else {
-                    reply
-                };
+                if reply.answers.is_empty() {
+                    return if has_failed { Reply::failed(Rcode::ServFail) } else { reply };
+                }
+                let depends_on_subnet =
+                    listings.values().any(|it| matches!(it, Ok(Listing::Execution(it)) if it.is_near_client));
+                return Reply { depends_on_subnet, ..reply };
             }
             missing = more;
         }

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 use hickory_proto::op::Message;
+use hickory_proto::rr::rdata::opt::{EdnsCode, EdnsOption};
 use serde_json::json;
 use tidings_test_support::loopback::many_ips_or_skip;
 use tokio::net::UdpSocket;
@@ -74,5 +75,36 @@ async fn instances_are_sorted_by_distance_from_the_client() {
         assert_eq!(addresses("127.0.0.2", &["q.query.consul"]).await, ["127.0.0.2", "10.7.0.3", "192.0.2.1"]);
         let with_subnet = addresses("127.0.0.2", &["q.query.consul", "+subnet=10.0.0.0/8"]).await;
         assert_eq!(with_subnet, ["10.7.0.3", "127.0.0.2", "192.0.2.1"]);
+    }
+}
+
+#[tokio::test]
+async fn the_scope_of_a_client_subnet_is_0_unless_the_answer_depends_on_it() {
+    let agent = alpha().await;
+    let addr = http(&agent);
+    place(addr, "a", "10.7.0.3", 0.1, 1e-5).await;
+    for (name, service, near) in
+        [("near", "web", "_ip"), ("agent", "web", "_agent"), ("any", "web", ""), ("empty", "gone", "_ip")]
+    {
+        create(addr, &json!({"Name": name, "Service": {"Service": service, "Near": near}})).await;
+    }
+    let alias = json!({"Name": "alias", "Address": "near.query.consul"}).to_string();
+    assert_eq!(send(addr, "PUT", "/v1/agent/service/register", &[], &alias).await.status, 200);
+    for (name, scope) in [
+        ("near.query", 8),
+        ("alias.service", 8),
+        ("agent.query", 0),
+        ("any.query", 0),
+        ("empty.query", 0),
+        ("web.service", 0),
+        ("gone.service", 0),
+        ("a.node", 0),
+    ] {
+        let question = Question::of(&[&format!("{name}.consul"), "+subnet=10.0.0.0/8"]);
+        let edns = question.send(dns(&agent)).await.message.edns.unwrap();
+        let Some(EdnsOption::Subnet(subnet)) = edns.option(EdnsCode::Subnet) else {
+            panic!("{name}: {edns:?}")
+        };
+        assert_eq!((subnet.source_prefix(), subnet.scope_prefix()), (8, scope), "{name}");
     }
 }

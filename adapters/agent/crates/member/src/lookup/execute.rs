@@ -43,6 +43,9 @@ pub struct Execution {
     pub datacenter: String,
     /// Number of remote datacenters that were tried.
     failovers: usize,
+    /// The instances are sorted by their distance from the client.
+    #[serde(skip)]
+    pub is_near_client: bool,
 }
 
 impl Lookups {
@@ -75,6 +78,7 @@ impl Lookups {
             let (service, datacenter) = (criteria.service, datacenter.to_owned());
             return Ok(Execution { service, dns, datacenter, ..Execution::default() });
         }
+        let is_near_client = near == near::CLIENT;
         let near = match near {
             near::CLIENT => Near::to_client(self, caller, options.source).await,
             node => Near::to(self, node).await,
@@ -96,8 +100,9 @@ impl Lookups {
         };
         let nodes: Vec<HealthEntry> = bulk::run_if(is_large, select).await;
         let (service, datacenter) = (criteria.service.clone(), datacenter.to_owned());
-        let mut execution = Execution { service, nodes, dns, datacenter, failovers: 0 };
+        let mut execution = Execution { service, nodes, dns, datacenter, failovers: 0, is_near_client };
         if execution.nodes.is_empty() {
+            execution.is_near_client = false;
             self.fail_over(client, &criteria, &mut execution).await;
             if !options.is_unshuffled {
                 self.shuffle(&mut execution.nodes);
