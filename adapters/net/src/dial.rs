@@ -7,11 +7,12 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use thiserror::Error;
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::errors::reason;
+use crate::resolve::lookup_host;
 use crate::text::is_numeric;
 #[cfg(feature = "clients")]
 use crate::tls::Connection;
@@ -95,6 +96,15 @@ pub async fn connect(address: &str, deadline: Instant) -> Result<TcpStream, Stri
 /// # Errors
 /// None of the host's addresses can be reached.
 pub async fn tcp(address: &str, deadline: Instant) -> Result<TcpStream, DialError> {
+    race(interleave(addresses(address, deadline).await?), deadline).await
+}
+
+/// Resolves a `host:port` as [`tcp`] does.
+///
+/// # Errors
+/// The address is malformed, or the host was not found before the deadline.
+#[doc(hidden)]
+pub async fn addresses(address: &str, deadline: Instant) -> Result<Vec<SocketAddr>, DialError> {
     let Some((host, port)) = address.rsplit_once(':').filter(|(host, _)| !host.ends_with(':')) else {
         return Err(DialError::Address { address: address.to_owned(), problem: "missing port in address" });
     };
@@ -109,15 +119,15 @@ pub async fn tcp(address: &str, deadline: Instant) -> Result<TcpStream, DialErro
     if is_numeric(host) && host.parse::<IpAddr>().is_err() {
         return unresolved("no such host");
     }
-    let found: Vec<SocketAddr> = match timeout_at(deadline, lookup_host(format!("{host}:{port}"))).await {
-        Ok(Ok(found)) => found.collect(),
+    let found = match timeout_at(deadline, lookup_host(&format!("{host}:{port}"))).await {
+        Ok(Ok(found)) => found,
         Ok(Err(error)) => return unresolved(&unknown(&error)),
         Err(_) => return unresolved("i/o timeout"),
     };
     if found.is_empty() {
         return unresolved("no such host");
     }
-    race(interleave(found), deadline).await
+    Ok(found)
 }
 
 /// Connects to a socket file.

@@ -21,6 +21,8 @@ pub mod etcd;
 pub mod grpc;
 #[cfg(feature = "clients")]
 pub mod http;
+#[doc(hidden)]
+pub mod resolve;
 pub mod text;
 pub mod tls;
 

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 
-use tokio::net::lookup_host;
+use tidings_net::resolve::lookup_host;
 
 use super::error::Error;
 use super::instance::check_host;
@@ -28,9 +28,9 @@ pub(super) fn from_env(is_agent: bool, env: impl Fn(&str) -> Option<String>) -> 
 pub(super) async fn towards(store: Option<String>, outwards: bool) -> Option<IpAddr> {
     let mut found = None;
     if let Some(store) = store
-        && let Ok(mut addrs) = lookup_host(store).await
+        && let Ok(addrs) = lookup_host(&store).await
     {
-        found = addrs.find_map(local);
+        found = addrs.into_iter().find_map(local);
     }
     if outwards && found.is_none_or(|ip| ip.is_loopback()) {
         found = outward().or(found);

@@ -2,3 +2,4 @@
 
 mod dig;
 mod resolvers;
+mod silent;

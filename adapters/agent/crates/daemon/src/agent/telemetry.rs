@@ -118,7 +118,7 @@ impl Sink {
         let text = |error: io::Error| reason(&error);
         if self.name == "statsd" {
             // Resolves the name each time, and holds no socket in between.
-            let addrs = tokio::net::lookup_host(&self.addr).await.map_err(text)?;
+            let addrs = tidings_net::resolve::lookup_host(&self.addr).await.map_err(text)?;
             let mut sent = Err("no such host".to_owned());
             for addr in addrs {
                 sent = send_datagrams(addr, lines).await.map_err(text);

@@ -13,8 +13,8 @@ use tidings_agent_config::{AgentConfig, SeedCommand, SeedHost, host_and_port, se
 use tidings_agent_dns::srv;
 use tidings_agent_runtime::log::Log;
 use tidings_agent_runtime::util::quote::EscapedText;
+use tidings_net::resolve::lookup_host;
 use tidings_tokio::{CustomLookup, PendingLookup};
-use tokio::net::lookup_host;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
@@ -130,8 +130,8 @@ async fn resolve(seed: &str, hosts: Hosts, log: &Log) -> Result<Vec<SocketAddr>,
                 match host.parse() {
                     Ok(ip) => Ok(vec![SocketAddr::new(ip, port)]),
                     Err(_) if Instant::now() >= deadline => Err(host),
-                    Err(_) => match timeout_at(deadline, lookup_host((host.clone(), port))).await {
-                        Ok(Ok(addrs)) => Ok(addrs.collect()),
+                    Err(_) => match timeout_at(deadline, lookup_host(&format!("{host}:{port}"))).await {
+                        Ok(Ok(addrs)) => Ok(addrs),
                         _ => Err(host),
                     },
                 }

@@ -154,6 +154,13 @@ pub(crate) fn basic(url: &Url) -> String {
     format!("Basic {}", STANDARD.encode(plain))
 }
 
+/// The `HOST:PORT` that a probe of this URL contacts first. `None` if the probe fails before that.
+pub(super) fn dialed_address(url: &str) -> Option<String> {
+    require_unambiguous(url).ok()?;
+    let url = parse(url).ok()?;
+    Some(format!("{}:{}", url.host_str()?, url.port_or_known_default()?))
+}
+
 async fn connect(url: &Url, request: &Request<'_>, deadline: Instant) -> Result<Connection, String> {
     let host = url.host_str().ok_or("http: no Host in request URL")?;
     let port = url.port_or_known_default().ok_or("http: no port in request URL")?;

@@ -23,10 +23,12 @@ use tidings_agent_config::AgentConfig;
 use tidings_agent_runtime::task;
 use tidings_agent_runtime::util::masked_url::MaskedUrl;
 use tidings_core::registry::check::{Action, CheckSpec, Probe};
+use tidings_net::dial::{self, DialError};
 use tidings_net::tls::Trust;
 use tidings_tokio::{CheckRequest, Options};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 pub use self::forbidden::remove_forbidden;
 use self::outcome::Outcome;
@@ -96,6 +98,15 @@ async fn run(spec: &CheckSpec, permits: &Semaphore, catalog: &LiveCatalog, execs
     let Probe::Run { timeout, action, .. } = &spec.probe else {
         return Outcome::critical("the check does not specify anything for the agent to run");
     };
+    // Probes that wait for a silent name server must not take all permits. When permits get scarce, a probe therefore
+    // needs its hostname to resolve first. That costs a second lookup, so it is not the rule.
+    if permits.available_permits() < RUNNING_MAX / 2
+        && let Some(address) = dialed_address(action)
+        && let Err(error @ DialError::Lookup { .. }) =
+            dial::addresses(&address, Instant::now() + *timeout).await
+    {
+        return Outcome::critical(error.to_string());
+    }
     let Ok(Ok(_permit)) = tokio::time::timeout(*timeout, permits.acquire()).await else {
         return Outcome::critical(format!(
             "too many checks are running concurrently (the limit is {RUNNING_MAX})"
@@ -116,6 +127,18 @@ fn trust(skip_verify: bool, server_name: &str) -> Trust<'_> {
 /// The `HOST:PORT` to probe. A URL in its place fails anyway, and its secrets must not reach the resolver or the output.
 fn endpoint(address: &str) -> String {
     MaskedUrl::new(&with_default_host(address)).to_string()
+}
+
+/// The `HOST:PORT` that a probe contacts first.
+fn dialed_address(action: &Action) -> Option<String> {
+    match base_action(action) {
+        Action::Http { url, .. } => http::dialed_address(url),
+        Action::Tcp { address } | Action::TcpTls { address, .. } | Action::Udp { address } => {
+            Some(endpoint(address))
+        }
+        Action::Grpc { target, .. } => endpoint(target).split('/').next().map(str::to_owned),
+        _ => None,
+    }
 }
 
 async fn probe(

@@ -8,7 +8,8 @@ use std::time::Duration;
 use tidings_agent_catalog::NonstandardIpv4;
 use tidings_agent_runtime::util::errors::reason;
 use tidings_core::registry::check::Health;
-use tokio::net::{UdpSocket, lookup_host};
+use tidings_net::resolve::lookup_host;
+use tokio::net::UdpSocket;
 use tokio::time::{Instant, timeout_at};
 
 use super::outcome::Outcome;
@@ -40,8 +41,10 @@ async fn resolve(address: &str, deadline: Instant) -> Result<Vec<SocketAddr>, St
     let (host, port) = address.rsplit_once(':').ok_or("missing port in address")?;
     let port: u16 = port.parse().map_err(|_| "invalid port")?;
     let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
-    let found = timeout_at(deadline, lookup_host((host, port))).await.map_err(|_| "lookup: i/o timeout")?;
-    Ok(found.map_err(|error| reason(&error))?.collect())
+    let found = timeout_at(deadline, lookup_host(&format!("{host}:{port}")))
+        .await
+        .map_err(|_| "lookup: i/o timeout")?;
+    found.map_err(|error| reason(&error))
 }
 
 /// Sends an empty datagram, as Consul does, and waits until the deadline for a response or an error.
