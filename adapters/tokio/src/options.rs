@@ -39,8 +39,8 @@ pub struct Options {
     /// | Its services, checks and properties | It publishes them again, as with [`durable`](tidings_core::config::Registry::durable) |
     /// | The gossip keys, once they have changed | They replace the configured keys |
     ///
-    /// If the disk is full, the node stays in its cluster. Registrations and key changes then fail with the file's name and
-    /// the cause, and subscribers get a [`DataDirWarning`](crate::Notice::DataDirWarning).
+    /// If the disk is full, the node stays in its cluster. Registrations then use reserved space. Changes that cannot be
+    /// saved fail with the file's name and the cause, and subscribers get a [`DataDirWarning`](crate::Notice::DataDirWarning).
     ///
     /// This option replaces [`persist`](Self::persist) and [`restored`](Self::restored). An actor's data still needs
     /// [`actor_storage`](Self::actor_storage), which may name a file in this directory.
