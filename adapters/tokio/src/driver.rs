@@ -145,16 +145,18 @@ impl<R: Runtime> Driver<R> {
             self.acceptor.replace_socket(bound.listener);
             Ok(())
         });
-        let notice = match change {
+        match change {
             None => return,
-            Some(Change::Moved(addr)) => return self.advertise(addr),
-            Some(Change::Lost(ip)) => Notice::AddressLost(ip),
+            Some(Change::Moved(addr)) => self.advertise(addr),
+            Some(Change::Lost(ip)) => self.events.send(Notice::AddressLost(ip)),
             Some(Change::Restored(ip)) => {
                 self.advertise(self.node.advertised());
-                Notice::AddressRestored(ip)
+                self.events.send(Notice::AddressRestored(ip));
             }
-        };
-        self.events.send(notice);
+        }
+        if let Some(host) = &self.host {
+            self.input(Input::Network(host.network(self.node.advertised().ip())));
+        }
     }
 
     /// Notifies the node of a step of the wall clock, if it saves times that the next run compares with that clock.

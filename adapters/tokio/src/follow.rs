@@ -1,7 +1,8 @@
 //! Decides when and where an address moves that a rule has selected, such as one of the agent's address templates.
 //!
 //! An address moves only after the host has lost it. Between two DHCP leases, a rule such as "the first private address"
-//! selects whatever is left, so the address's own interface is preferred to all others.
+//! selects whatever is left, so a new address on the same interface is preferred to all others. An address that the host
+//! already had, such as a floating one, is only a fallback.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -49,6 +50,8 @@ pub struct AddressFollower {
     home: Option<String>,
     /// The last address that was in use on that interface.
     home_address: IpAddr,
+    /// The host's other addresses when it last had `home_address`.
+    others: Vec<IpAddr>,
     lost_at: Option<Time>,
 }
 
@@ -59,7 +62,8 @@ impl AddressFollower {
     #[must_use]
     pub fn new(ip: IpAddr, selector: AddressSelector) -> AddressFollower {
         let all = if_addrs::get_if_addrs().unwrap_or_default();
-        AddressFollower { selector, home: interface_of(&all, ip), home_address: ip, lost_at: None }
+        let (home, others) = (interface_of(&all, ip), addresses_except(&all, ip));
+        AddressFollower { selector, home, home_address: ip, others, lost_at: None }
     }
 
     /// The address to use instead of `current`, if it should change. It is none of those that are `taken`.
@@ -70,9 +74,16 @@ impl AddressFollower {
         let lost_at = self.lost_at.take().unwrap_or(now);
         self.lost_at = is_lost.then_some(lost_at);
         // An address can be handed to another interface, such as a new bridge or bond.
-        if !is_lost && (interface == self.home || current == self.home_address) {
-            (self.home, self.home_address) = (interface, current);
+        if !is_lost
+            && (interface == self.home && !self.others.contains(&current) || current == self.home_address)
+        {
+            (self.home, self.home_address, self.others) =
+                (interface, current, addresses_except(&all, current));
             return None;
+        }
+        // A rule that takes the first address of an interface may now select the fallback instead.
+        if interface_of(&all, self.home_address).is_some() && !taken.contains(&self.home_address) {
+            return Some(self.home_address);
         }
         let select = |interface: Option<&str>| {
             let mut found = (self.selector.0)(current, interface);
@@ -82,7 +93,8 @@ impl AddressFollower {
             });
             found.into_iter()
         };
-        if let Some(ip) = select(Some(self.home.as_deref()?)).next() {
+        let home = Some(self.home.as_deref()?);
+        if let Some(ip) = select(home).find(|ip| !self.others.contains(ip)) {
             return Some(ip).filter(|ip| *ip != current);
         }
         if !is_lost || now.since(lost_at) < LEASE_GAP {
@@ -92,8 +104,12 @@ impl AddressFollower {
             Some(*ip) == default_route_source()
                 || all.iter().any(|it| it.ip() == *ip && !os::is_bridge_or_down(it))
         };
-        select(None).find(leads_to_other_hosts)
+        select(home).next().or_else(|| select(None).find(leads_to_other_hosts))
     }
+}
+
+fn addresses_except(all: &[Interface], ip: IpAddr) -> Vec<IpAddr> {
+    all.iter().map(Interface::ip).filter(|it| *it != ip).collect()
 }
 
 fn interface_of(all: &[Interface], ip: IpAddr) -> Option<String> {

@@ -71,8 +71,8 @@ pub enum Input<'a> {
     Clock(Duration),
     /// Problems that the driver has found with the host's network addresses. [`Command::Examine`] uses them to explain
     /// connectivity failures. This input is optional. Pass it along with [`Input::Clock`] when the node outputs
-    /// [`Output::ReadClock`](crate::Output::ReadClock), because the node uses it only while preparing a diagnostic
-    /// report.
+    /// [`Output::ReadClock`](crate::Output::ReadClock), and whenever the host loses or regains the node's address. While
+    /// the address is lost, a node with a registry takes its instances out of lookups.
     Network(HostNetwork),
     /// The result of a health check that the node requested with [`Output::RunCheck`](crate::Output::RunCheck).
     CheckResult {

@@ -19,6 +19,7 @@ use crate::interface::trace::Cause;
 use crate::node::Node;
 use crate::requests::is_request;
 use crate::swim::claims::own_failures::stream_ack_payload;
+use crate::swim::detection::ping_back::ping_back;
 use crate::swim::joining::reconnect::is_own_cluster;
 use crate::transport::streams::Purpose;
 use crate::wire::frame::{self, Frame, Side, StreamMessage, StreamRefusal};
@@ -301,6 +302,7 @@ impl Node {
             return self.refuse_stream(id, StreamRefusal { refusal, reply: false });
         }
         self.registry.iter_mut().for_each(|it| it.on_reached(self.cx.now));
+        ping_back(&mut self.cx, &self.cluster.members, &mut self.cluster.transport, ping);
         self.swim.on_stream_ping(&mut self.cx, &mut self.cluster, ping.source.node);
         let (payload, mut message) =
             (stream_ack_payload(&self.cx, &self.cluster.members, ping.source.node), Vec::new());

@@ -187,7 +187,10 @@ impl Node {
                 self.swim.on_clock(&self.cx, time);
                 self.registry.iter_mut().for_each(|it| it.on_clock(&self.cx, time));
             }
-            Input::Network(network) => self.swim.on_network(network),
+            Input::Network(network) => {
+                self.registry.iter_mut().for_each(|it| it.on_network(&network));
+                self.swim.on_network(network);
+            }
             Input::CheckResult { id, status, output } => {
                 if let Some(registry) = &mut self.registry {
                     registry.on_result(&mut self.cx, id, status, &output);

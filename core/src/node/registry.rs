@@ -6,6 +6,7 @@ use crate::registry::command::RegistryCommand;
 use crate::registry::record::Kind;
 use crate::registry::service::Text;
 use crate::registry::{CatalogStatus, OwnCheck, RegistryView};
+use crate::swim::detection::ping_back::request_ping;
 use crate::swim::joining::push_pull::start_push_pull;
 
 impl Node {
@@ -108,6 +109,7 @@ impl Node {
         };
         if call == CallOut::Refute {
             swim.raise_incarnation(cx, cluster);
+            request_ping(cx, &cluster.members, &mut cluster.transport);
         }
         start_push_pull(cx, &cluster.members, &mut cluster.transport);
     }

@@ -44,7 +44,6 @@ fn defines_check(command: &RegistryCommand, id: &str) -> bool {
     match command {
         RegistryCommand::Register { checks, .. } => checks.iter().any(|spec| *spec.id == *id),
         RegistryCommand::RegisterCheck(spec) => *spec.id == *id,
-        RegistryCommand::Write(write) => write.checks.iter().any(|(check, _)| **check == *id),
         _ => false,
     }
 }

@@ -6,7 +6,6 @@ mod expired;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
-use core::cell::LazyCell;
 use core::cmp::Ordering;
 
 use self::capacity::Pressure;
@@ -466,12 +465,11 @@ impl Table {
         Some((owner, tombstone?.stamp))
     }
 
-    /// Forgets tombstones whose time is over. `is_complete` says whether this table has had the time and the means to get
-    /// all records that are older than those tombstones.
-    pub(crate) fn expire(&mut self, now: Time, is_complete: impl FnOnce() -> bool) {
-        let is_complete = LazyCell::new(is_complete);
+    /// Forgets tombstones whose time is over. `is_complete` says whether this table has been compared with a peer's
+    /// since it got those tombstones.
+    pub(crate) fn expire(&mut self, now: Time, is_complete: bool) {
         while self.expiring.first().is_some_and(|(until, _)| *until <= now) {
-            if let Some((owner, stamp)) = self.drop_oldest_tombstone().filter(|_| *is_complete) {
+            if let Some((owner, stamp)) = self.drop_oldest_tombstone().filter(|_| is_complete) {
                 self.expired.insert(owner, stamp);
             }
         }

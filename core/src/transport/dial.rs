@@ -43,6 +43,11 @@ impl Transport {
         Ok(id)
     }
 
+    /// Whether an optional stream would leave plenty of room for those that are needed.
+    pub(crate) fn has_spare_streams(&self, cx: &Context) -> bool {
+        self.streams.gossiping() < cx.config.stream.open_max / 4
+    }
+
     fn open_stream(&mut self, cx: &mut Context, id: StreamId, to: SocketAddr, purpose: Purpose, until: Time) {
         self.streams.open.insert(
             id,

@@ -139,6 +139,37 @@ fn a_member_that_is_cut_off_keeps_its_own_instances_throughout() {
 }
 
 #[test]
+fn peers_that_probe_rarely_do_not_make_it_unreachable() {
+    each_seed(0..8, |seed| {
+        let mut cluster = start(Cluster::lan(12).seed(seed));
+        let no_udp = FaultKind::Block { datagrams: true, streams: false, links: LinkPick::default() };
+        let pauses = FaultKind::Pauses { members: Pick::All, on: ms(1300), off: ms(300) };
+        cluster.trouble(secs(100), no_udp).trouble(secs(100), pauses);
+        for _ in 0..300 {
+            cluster.run(ms(200));
+            assert!(cluster.living().into_iter().all(|at| check_output(&cluster, at).is_none()));
+        }
+    });
+}
+
+/// The manual states these times. Such a member probes one peer every 8 s, and nobody confirms its suspicions.
+#[test]
+fn a_member_that_is_cut_off_drops_the_others_one_by_one() {
+    for (members, limit) in [(5, 70), (20, 240)] {
+        each_seed(0..10, |seed| {
+            let mut cluster = start(Cluster::lan(members).seed(seed));
+            cluster.partition(&[HOST]);
+            let is_alone = |it: &Cluster| {
+                it.instances(HOST, "web").iter().filter(|it| it.health == Health::Passing).count() == 1
+            };
+            let seconds = (1..=limit).find(|_| is_alone(cluster.run(secs(1))));
+            println!("{members} members: {seconds:?} s");
+            assert!(seconds.is_some());
+        });
+    }
+}
+
+#[test]
 fn the_check_can_be_turned_off() {
     let mut cluster =
         start(Cluster::lan(5).configure(|at, config| config.probe.check_reachability = at != HOST));

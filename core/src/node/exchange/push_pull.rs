@@ -247,11 +247,10 @@ impl Node {
             return Ok(PeerDigests::default());
         }
         let ignore_old = self.swim.skips_old_events(&self.cx, &self.cluster.members, join);
-        let (mut listed, mut odd, mut lists_this_node) = (0, 0, false);
+        let (mut listed, mut odd) = (0, 0);
         for node in state.nodes.clone() {
             listed += 1;
             odd += usize::from(node.is_err());
-            lists_this_node |= node.is_ok_and(|it| *it.name == *self.cluster.members.local.name);
         }
         for _ in 0..odd.min(8) {
             self.cx.refuse(peer, Refusal::Other("a member record that cannot be decoded"));
@@ -261,15 +260,14 @@ impl Node {
         verify_versions(&self.cluster.members, nodes())?;
         self.cx.metrics.push_pulls += 1;
         let Node { cx, cluster, swim, .. } = self;
-        if is_periodic && swim.is_catching_up() {
-            swim.merge_catch_up(cx, cluster, peer, nodes());
-        } else if !(join.is_some() && bug!(cx, LearnsNothing)) {
+        let was_catching_up = swim.is_catching_up();
+        if !(join.is_some() && bug!(cx, LearnsNothing)) {
             let is_pushed = id.is_accepted() && !state.join;
             let verifies_unknown = is_pushed && may_list_reaped_members(cx, &cluster.members, listed);
             swim.merge_nodes(cx, cluster, peer, nodes(), verifies_unknown);
-            if is_periodic && !lists_this_node {
-                swim.on_unlisted(cx, &cluster.members);
-            }
+        }
+        if is_periodic {
+            swim.on_periodic_response(cx, &cluster.members, nodes(), was_catching_up);
         }
         self.deliver_notices();
         shorten_first_attempt(&mut self.cx, &self.cluster.members);

@@ -66,6 +66,8 @@ pub(in crate::registry) struct Fallback {
     pub(super) behind_since: Option<Time>,
     /// The first failure of UDP since it last worked reliably, and since the last complete comparison.
     udp_failed_at: Option<Time>,
+    /// When this node last had all records of a peer.
+    pub(in crate::registry) caught_up_at: Option<Time>,
 }
 
 impl Fallback {
@@ -89,22 +91,23 @@ impl Fallback {
     }
 
     pub(super) fn on_refuted(&mut self, cx: &mut Context, members: &Members, transport: &Transport) {
+        // UDP may be blocked without any probe having shown that yet.
+        self.has_refuted = true;
         if is_udp_blocked(members, transport) {
-            self.has_refuted = true;
             self.schedule(cx, 1);
         }
     }
 
     /// Any session has completed.
-    pub(super) fn on_completed(&mut self, id: StreamId, session: &SyncSession) {
+    pub(super) fn on_completed(&mut self, now: Time, id: StreamId, session: &SyncSession) {
         self.latest.take_if(|(latest, _)| *latest == id);
         if session.is_comparison() {
-            self.on_caught_up();
+            self.on_caught_up(now);
         }
     }
 
-    pub(super) const fn on_caught_up(&mut self) {
-        (self.behind_since, self.udp_failed_at) = (None, None);
+    pub(super) const fn on_caught_up(&mut self, now: Time) {
+        (self.behind_since, self.udp_failed_at, self.caught_up_at) = (None, None, Some(now));
     }
 
     /// Since when this node has had reason to think that it misses changes.

@@ -35,8 +35,8 @@ pub(crate) struct Handover {
     /// The last write that a peer must have.
     target: Stamp,
     attempts: BTreeMap<StreamId, Attempt>,
-    /// Peers that did not accept a connection.
-    unreachable: BTreeSet<SocketAddr>,
+    /// Peers that did not accept a connection, or whose catalog is too full to confirm anything.
+    skipped: BTreeSet<SocketAddr>,
     /// Moves up to `limit` while a peer is receiving records.
     deadline: Time,
     limit: Time,
@@ -62,7 +62,7 @@ impl Registry {
         self.sync.handover = Some(Box::new(Handover {
             target: self.own.last_stamp(),
             attempts: BTreeMap::new(),
-            unreachable: BTreeSet::new(),
+            skipped: BTreeSet::new(),
             deadline: cx.now + timeout,
             limit: cx.now + timeout.saturating_mul(TIMEOUTS_MAX),
             outcome: bug!(cx, SkipsHandover).then_some(LeaveOutcome::Done),
@@ -106,7 +106,7 @@ impl Registry {
             return;
         }
         let is_untried = |addr: &SocketAddr| {
-            !handover.unreachable.contains(addr) && handover.attempts.values().all(|it| it.peer != *addr)
+            !handover.skipped.contains(addr) && handover.attempts.values().all(|it| it.peer != *addr)
         };
         let mut peers: Vec<SocketAddr> = staying.map(Member::addr).filter(is_untried).collect();
         if cx.now >= handover.deadline || peers.is_empty() && handover.attempts.is_empty() {
@@ -157,8 +157,8 @@ impl Registry {
             cx.timers.set(Key::Handover, cx.now);
         } else if is_complete && session.receipt.as_ref().is_some_and(|it| it.confirms(handover.target)) {
             handover.outcome = Some(LeaveOutcome::Done);
-        } else if !session.has_connected() {
-            handover.unreachable.insert(attempt.peer);
+        } else if !session.has_connected() || is_complete && session.receipt.is_none() {
+            handover.skipped.insert(attempt.peer);
         } else if is_complete && !attempt.is_repeat && handover.outcome.is_none() {
             self.dial_handover(cx, transport, Attempt { is_repeat: true, ..attempt });
         }

@@ -12,6 +12,7 @@ use core::time::Duration;
 use crate::context::Context;
 use crate::context::timers::Key as Timer;
 use crate::interface::event::Event;
+use crate::interface::evidence::HostNetwork;
 use crate::interface::time::Time;
 use crate::members::table::Members;
 use crate::registry::check::{Check, Health};
@@ -53,6 +54,8 @@ pub(in crate::registry) struct Reachability {
     round_at: Time,
     retries: u8,
     is_unreachable: bool,
+    /// The driver has reported that the host no longer has this node's address.
+    is_address_lost: bool,
     /// The address in the published check, if there is one.
     published: Option<SocketAddr>,
 }
@@ -68,6 +71,7 @@ impl Reachability {
             round_at: now,
             retries: 0,
             is_unreachable: false,
+            is_address_lost: false,
             published: None,
         }
     }
@@ -93,7 +97,7 @@ impl Reachability {
 pub(crate) enum CallOut {
     PushPull,
     /// It raises its incarnation before the push/pull, because it knows that every probe of it fails. A suspicion then
-    /// ends without a round trip, and most never begin.
+    /// ends without a round trip, and most never begin. It also asks a peer to ping it, because slow peers probe rarely.
     Refute,
 }
 
@@ -106,7 +110,12 @@ impl Registry {
     pub(crate) const fn on_reached(&mut self, now: Time) {
         let state = &mut self.reachability;
         (state.reached_at, state.was_reached) = (now, true);
-        (state.calling_since, state.accused_at, state.is_unreachable) = (None, None, false);
+        (state.calling_since, state.accused_at) = (None, None);
+        (state.is_unreachable, state.is_address_lost) = (false, false);
+    }
+
+    pub(crate) const fn on_network(&mut self, network: &HostNetwork) {
+        self.reachability.is_address_lost = network.lost.is_some();
     }
 
     pub(crate) fn on_push_pull_answered(&mut self, cx: &mut Context) {
@@ -174,12 +183,16 @@ impl Registry {
         }
     }
 
-    /// Publishes or removes the check. A node without live peers serves only local clients, so it offers its instances.
+    /// Publishes or removes the check. A node without live peers serves only local clients, which can use any address that
+    /// the host still has.
     pub(in crate::registry) fn update_reachability_check(&mut self, cx: &mut Context, members: &Members) {
         let state = &self.reachability;
-        if state.is_unreachable || state.published.is_some() {
-            let fails = state.is_unreachable && cx.config.probe.check_reachability && members.others_alive();
-            self.write_reachability_check(cx, fails.then_some(members.local.addr));
+        let fails = state.is_address_lost || state.is_unreachable && members.others_alive();
+        if fails || state.published.is_some() {
+            self.write_reachability_check(
+                cx,
+                (fails && cx.config.probe.check_reachability).then_some(members.local.addr),
+            );
         }
     }
 

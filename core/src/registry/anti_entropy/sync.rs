@@ -139,7 +139,7 @@ impl Registry {
             }
         }
         if is_equal {
-            self.fallback.on_caught_up();
+            self.fallback.on_caught_up(cx.now);
             // An equal digest proves nothing if the node has joined itself, or has only met other newcomers.
             self.sync.compared |= self.table.records().len() > self.own.len() && !self.sync.is_catching_up();
         } else if digest.len() == DIGEST {
@@ -403,7 +403,7 @@ impl Registry {
         if let Some(session) = &session {
             self.continue_handover(cx, transport, id, session, complete);
             if complete {
-                self.fallback.on_completed(id, session);
+                self.fallback.on_completed(cx.now, id, session);
             } else if self.sync.current == Some(id) {
                 self.fallback.behind_since.get_or_insert(cx.now);
             }

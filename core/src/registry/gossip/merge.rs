@@ -2,7 +2,10 @@
 
 use core::time::Duration;
 
+use super::messages::encode_update;
+use crate::cluster::Cluster;
 use crate::context::Context;
+use crate::gossip::rings::id_of_message;
 use crate::interface::event::Event;
 use crate::interface::lamport::LamportTime;
 use crate::registry::record::{Kind, Record, Update};
@@ -13,7 +16,9 @@ use crate::registry::table::MergeResult;
 impl Registry {
     /// Merges an update that another member sent.
     pub(crate) fn merge(&mut self, cx: &mut Context, update: Update) -> MergeResult {
-        self.expire_tombstones(cx);
+        let retention = cx.config.registry.tombstone_for;
+        let is_complete = self.fallback.caught_up_at.is_some_and(|at| cx.now.since(at) < retention);
+        self.table.expire(cx.now, is_complete && !bug!(cx, ForgetsDeletions));
         // A forged generation at the end of the range would make all later writes of that owner look old.
         if !cx.witness(&mut self.generations, LamportTime(update.stamp().generation)) {
             return MergeResult::Known;
@@ -51,23 +56,33 @@ impl Registry {
                 self.orphan_nodes_of(cx, &owner, floor);
             }
         }
-        let retention =
-            if bug!(cx, ForgetsDeletions) { Duration::ZERO } else { cx.config.registry.tombstone_for };
+        let retention = if bug!(cx, ForgetsDeletions) { Duration::ZERO } else { retention };
         if bug!(cx, TakesOlderRecords) && matches!(update, Update::Put(_)) {
             self.table.take_out(update.key());
         }
         self.table.merge(update, cx.now + retention)
     }
 
-    fn expire_tombstones(&mut self, cx: &Context) {
-        let Registry { table, sync, fallback, awaited, .. } = self;
-        table.expire(cx.now, || {
-            // Within two intervals, a comparison has repaired what gossip missed.
-            let had_time =
-                cx.config.push_pull.interval.is_some_and(|it| cx.config.registry.tombstone_for / 2 >= it);
-            let is_stale = fallback.stale_since().or(awaited.since()).is_some();
-            had_time && sync.compared && !is_stale && !bug!(cx, ForgetsDeletions)
-        });
+    /// Gossips a deletion again if a record that this node deleted a while ago is spreading. Members that had reaped this
+    /// node have dropped its tombstones.
+    pub(super) fn repeat_missed_deletion(
+        &mut self,
+        cx: &mut Context,
+        cluster: &mut Cluster,
+        received: &Update,
+        merged: &MergeResult,
+    ) {
+        if let (Update::Put(_), MergeResult::Stale(deletion @ Update::Delete(key, _))) = (received, merged)
+            && key.owner == self.own.me
+        {
+            // Copies of a recent record are merely late.
+            let message = cluster.transport.packets.encode(|out| encode_update(received, out));
+            let (id, rings) = (id_of_message(&message), &mut cluster.gossip.rings);
+            if cx.config.gossip.rings && !rings.knows(id) {
+                rings.mark_seen(cx, id);
+                self.broadcast(cx, cluster, deletion, true);
+            }
+        }
     }
 
     /// Releases an external node that has become a member.

@@ -184,6 +184,7 @@ impl Registry {
                 Item::Update(update) => {
                     let evicted = self.table.dropped().stamp_of(update.key());
                     let merged = self.on_update(cx, &cluster.members, swim, from, &update);
+                    self.repeat_missed_deletion(cx, cluster, &update, &merged);
                     // Other members may still have the previous version.
                     let is_relayed =
                         merged == MergeResult::Full && evicted.is_some_and(|it| it < update.stamp());
@@ -247,7 +248,9 @@ impl Registry {
             // This is probably a record of the name's holder, which must not be corrected.
             return MergeResult::Known;
         }
-        if is_held_back(members, swim, owner) {
+        // A node that has restarted at a corrected address must remove this check while its old address is still on record.
+        let is_own_check = update.key().is_reachability_check() && *owner == members.local.name;
+        if is_held_back(members, swim, owner) && !is_own_check {
             self.held_back.push(cx.now, update.clone());
             return MergeResult::Known;
         }

@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 use super::validate::REGISTERED_MAX;
 use super::{LocalRecords, OwnCheck};
 use crate::context::Context;
+use crate::registry::anti_entropy::reachability::NODE_UNREACHABLE;
 use crate::registry::check::{Check, CheckSpec, Health, Probe};
 use crate::registry::command::{Erase, Erased, RegistryError, Write};
 use crate::registry::limits::fits;
@@ -67,7 +68,8 @@ impl LocalRecords {
     /// Whether a check's status comes from this agent, and not from clients.
     fn sets_status_of(&self, id: &str) -> bool {
         let is_run = |probe: &Probe| matches!(probe, Probe::Run { .. } | Probe::Maintenance);
-        id == MEMBERSHIP || self.check(id).is_some_and(|known| is_run(&known.spec.probe))
+        [MEMBERSHIP, NODE_UNREACHABLE].contains(&id)
+            || self.check(id).is_some_and(|known| is_run(&known.spec.probe))
     }
 
     /// Whether a client has only sent back a check whose status this agent sets. The output is not compared, because it
@@ -75,6 +77,7 @@ impl LocalRecords {
     fn repeats_own_result(&self, id: &str, check: &Check) -> bool {
         let is_same = match self.check(id) {
             _ if id == MEMBERSHIP => check.status == Health::Passing && check.service_id.is_empty(),
+            _ if id == NODE_UNREACHABLE => check.status == Health::Critical && check.service_id.is_empty(),
             Some(OwnCheck { spec, status, .. }) => {
                 (status, &spec.name, &spec.notes, &spec.service_id)
                     == (check.status, &check.name, &check.notes, &check.service_id)

@@ -97,10 +97,10 @@ fn tombstones_end_and_are_bounded() {
         table.merge(deleted("a", &std::format!("{i}"), 1, 1), Time::from_nanos(i));
     }
     assert_eq!(table.deletions().count(), 10);
-    table.expire(Time::from_nanos(18), || false);
+    table.expire(Time::from_nanos(18), false);
     assert_eq!(table.deletions().count(), 1);
     assert!(matches!(table.merge(service("a", "19", 1, 1), LATER), MergeResult::Stale(_)));
-    table.expire(Time::from_nanos(19), || false);
+    table.expire(Time::from_nanos(19), false);
     assert!(matches!(table.merge(service("a", "19", 1, 1), LATER), MergeResult::Applied(None)));
 }
 

@@ -241,8 +241,7 @@ fn send_round(cx: &mut Context, cluster: &mut Cluster, name: &Name, it: &mut Ver
         return;
     }
     // After a mass failure, these connections must leave room for the streams of other layers.
-    let has_room = transport.streams.gossiping() < cx.config.stream.open_max / 4;
-    if !it.has_dialed && has_room && cx.config.probe.stream_fallback {
+    if !it.has_dialed && transport.has_spare_streams(cx) && cx.config.probe.stream_fallback {
         let until = cx.now + gap(cx) * u32::from(it.rounds - it.round + 1);
         let purpose = Purpose::Ping { seq, node: name.as_ref().into() };
         it.has_dialed = transport.dial_until(cx, it.addr, purpose, until).is_ok();

@@ -8,6 +8,7 @@
 //! | `firewall.rs` | members whose port looks closed while they run |
 //! | `awareness.rs` | local health |
 //! | `tcp_only.rs` | how a node without UDP learns of failures |
+//! | `ping_back.rs` | asking a peer to test this node's address |
 //! | `grace.rs` | how long stalls may postpone a suspicion |
 //! | `restart.rs` | announced restarts |
 //! | `diagnostic_probe.rs` | extra pings for a diagnosis |
@@ -17,6 +18,7 @@ pub(super) mod confirmation;
 pub(crate) mod diagnostic_probe;
 pub(super) mod firewall;
 mod grace;
+pub(crate) mod ping_back;
 pub(super) mod probe;
 pub(crate) mod probe_state;
 pub(super) mod restart;

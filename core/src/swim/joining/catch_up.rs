@@ -84,13 +84,6 @@ impl Swim {
         }
     }
 
-    /// The response to a periodic push/pull does not list this node. Without UDP, it is the only sign of being reaped.
-    pub(crate) fn on_unlisted(&mut self, cx: &mut Context, members: &Members) {
-        if is_established(cx, members) {
-            self.on_absence(cx, members, Absence::Unknown, "");
-        }
-    }
-
     pub(crate) fn is_catching_up(&self) -> bool {
         self.verifications.as_ref().is_some_and(|it| it.catch_up.is_some())
     }
@@ -136,23 +129,43 @@ impl Swim {
         }
     }
 
-    /// Merges the state that a peer has sent in response to a catch-up.
-    pub(crate) fn merge_catch_up<'a>(
+    /// A push/pull has failed, so a catch-up need not wait for it.
+    pub(super) fn on_push_pull_failed(&self, cx: &mut Context) {
+        if self.is_catching_up() {
+            cx.timers.set_unless_earlier(Key::CatchUp, cx.now + cx.config.probe.timeout / 10);
+        }
+    }
+
+    /// Verifies the members that the response to a periodic push/pull does not list, if this node has been away. The peer
+    /// has forgotten or reaped them. `was_catching_up` is the state before the response was merged.
+    pub(crate) fn on_periodic_response<'a>(
         &mut self,
         cx: &mut Context,
-        cluster: &mut Cluster,
-        source: SocketAddr,
+        members: &Members,
         nodes: impl Iterator<Item = PushNode<'a>> + Clone,
+        was_catching_up: bool,
     ) {
-        self.merge_nodes(cx, cluster, source, nodes.clone(), false);
-        // The peer has forgotten or reaped the others.
+        if was_catching_up {
+            self.verifications.iter_mut().for_each(|it| it.catch_up = None);
+            cx.timers.cancel(&Key::CatchUp);
+        } else if cx.config.registry.enabled
+            && is_established(cx, members)
+            && nodes.clone().all(|it| *it.name != *members.local.name)
+        {
+            // Without UDP, this may be the first sign of being reaped. Peers accept this node from the short state of a
+            // catch-up, even if they cannot reach it.
+            self.on_absence(cx, members, Absence::Unknown, "");
+            if !self.is_catching_up() {
+                return;
+            }
+        } else {
+            return;
+        }
         let listed: BTreeSet<&str> =
-            nodes.map(|it| it.name).filter(|it| cluster.members.known(it).is_some()).collect();
-        for member in live_peers(&cluster.members).iter().filter(|it| !listed.contains(it.name())) {
+            nodes.map(|it| it.name).filter(|it| members.known(it).is_some()).collect();
+        for member in live_peers(members).iter().filter(|it| !listed.contains(it.name())) {
             self.verify_departure(cx, member, Some(member.incarnation));
         }
-        self.verifications.iter_mut().for_each(|it| it.catch_up = None);
-        cx.timers.cancel(&Key::CatchUp);
     }
 }
 

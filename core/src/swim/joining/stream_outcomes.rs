@@ -56,8 +56,11 @@ impl Swim {
                 self.join_failed(cx, &mut cluster.transport, id, stream.peer.to_string(), reason.into());
             }
             Purpose::Sync | Purpose::Identify(_) | Purpose::Reconnect | Purpose::Return => {
-                if refused && matches!(stream.purpose, Purpose::Sync) {
-                    self.on_sync_refused(cx, cluster, stream.peer);
+                if matches!(stream.purpose, Purpose::Sync) {
+                    self.on_push_pull_failed(cx);
+                    if refused {
+                        self.on_sync_refused(cx, cluster, stream.peer);
+                    }
                 }
                 cx.event(Event::SyncFailed { peer: stream.peer, reason: reason.into() });
             }

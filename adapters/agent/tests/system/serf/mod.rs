@@ -29,4 +29,5 @@ mod replaced;
 mod routes;
 mod services;
 mod templates;
+mod unreachable;
 mod walk_through;

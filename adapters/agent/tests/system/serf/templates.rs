@@ -15,20 +15,20 @@ use crate::serf::network::Network;
 /// Longer than an agent takes to notice a loss, and to give up on the interface.
 const DECISION_TIME: Duration = Duration::from_secs(12);
 const MOVED: &str = "now advertising";
-const CURL: &str = "curl -sSf --noproxy '*' -m 2";
-const DIG: &str = "dig +short +time=1 +tries=1 -p 8600";
+pub(super) const CURL: &str = "curl -sSf --noproxy '*' -m 2";
+pub(super) const DIG: &str = "dig +short +time=1 +tries=1 -p 8600";
 
-fn build(test: &str) -> Option<Network> {
+pub(super) fn build(test: &str) -> Option<Network> {
     (is_here("curl", "--version", "curl") && is_here("dig", "-v", "dnsutils"))
         .then(|| Network::build(test))?
 }
 
-fn register(network: &Network, host: &str, ip: &str) {
+pub(super) fn register(network: &Network, host: &str, ip: &str) {
     let service = r#"{"Name": "web", "Port": 80}"#;
     run(network, host, &format!("{CURL} -X PUT -d '{service}' {ip}:8500/v1/agent/service/register"));
 }
 
-fn wait_until_offered_at(network: &Network, ip: &str) {
+pub(super) fn wait_until_offered_at(network: &Network, ip: &str) {
     wait_for_output(network, "a", &format!("{DIG} @127.0.0.1 web.service.consul"), &format!("{ip}\n"));
 }
 
@@ -129,6 +129,21 @@ fn another_interface_is_used_only_until_the_first_has_an_address_again() {
     b.wait_for("now advertising 10.88.0.2:7946", 1);
     ip_addr(&network, "b", "add 10.77.0.22/24");
     wait_until_alive_at(&network, "10.77.0.22:7946");
+    assert_moves(&b, 2);
+}
+
+#[test]
+fn a_floating_address_is_used_only_until_the_lease_is_back() {
+    let Some(network) = build("floating") else { return };
+    let _a = start(&network, "a", &[]);
+    let b = start(&network, "b", &[JOIN, "-bind={{ GetInterfaceIP `eth0` }}"]);
+    ip_addr(&network, "b", "add 10.77.0.102/32");
+    sleep(DECISION_TIME / 2);
+    ip_addr(&network, "b", "del 10.77.0.2/24");
+    b.wait_for("no longer has the address 10.77.0.2", 1);
+    b.wait_for("now advertising 10.77.0.102:7946", 1);
+    ip_addr(&network, "b", "add 10.77.0.2/24");
+    b.wait_for("now advertising 10.77.0.2:7946", 1);
     assert_moves(&b, 2);
 }
 
