@@ -9,6 +9,9 @@
 //!
 //! The entries `awake` and `probing` hold wall-clock times in milliseconds. The agent writes `awake` when an
 //! application reports the status of a TTL check, but at most once every 10 s.
+//!
+//! The entry `unconfirmed` exists until a restarted agent meets a peer. It holds the generation and version of the last
+//! change that an earlier run saved. While it exists, a second `true` ends each record that has not changed since then.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -44,6 +47,8 @@ const RUN: &[u8] = b"run";
 const AWAKE: &[u8] = b"awake";
 /// Key of the entry that holds the time of day at which the results of probes were last known to be current.
 const HEARTBEAT: &[u8] = b"probing";
+/// Key of the entry that holds the stamp after which peers may know changes that the log lacks.
+const UNCONFIRMED: &[u8] = b"unconfirmed";
 
 /// The caller to answer once a change is durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,6 +77,8 @@ pub(crate) struct Journal {
     retry: Option<Vec<Waiter>>,
     /// All changes up to this one are on disk.
     saved: Stamp,
+    /// The log has the entry [`UNCONFIRMED`].
+    is_unconfirmed: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -105,6 +112,9 @@ pub(crate) fn read(bytes: &[u8], seed: u64, texts: &mut Interner) -> Recovered {
             recovered.last_running = reader.u64().ok();
         } else if key == HEARTBEAT {
             recovered.heartbeat = reader.u64().ok();
+        } else if key == UNCONFIRMED {
+            let numbers = reader.u64().ok().zip(reader.u64().ok());
+            recovered.unconfirmed_after = numbers.map(|(generation, version)| Stamp { generation, version });
         } else if let Ok(record) = read_record(&mut reader, seed, texts) {
             recovered.records.push(record);
         }
@@ -132,6 +142,7 @@ impl Journal {
             writes: BTreeMap::new(),
             retry: None,
             saved: Stamp { generation: 0, version: 0 },
+            is_unconfirmed: false,
         }
     }
 
@@ -148,7 +159,12 @@ impl Journal {
     /// Whether there is something to write although no record has changed.
     pub(crate) fn is_write_due(&self, own: &LocalRecords) -> bool {
         // Timestamps must not pile up behind a disk that hangs.
-        self.retry.is_some() || (own.heartbeat_unsaved || own.awake_unsaved) && self.writes.is_empty()
+        let has_timestamp = (own.heartbeat_unsaved || own.awake_unsaved) && self.writes.is_empty();
+        self.retry.is_some() || has_timestamp || self.is_newly_confirmed(own)
+    }
+
+    fn is_newly_confirmed(&self, own: &LocalRecords) -> bool {
+        self.is_unconfirmed && own.unconfirmed_after().is_none()
     }
 
     /// Persists the changes, and holds `waiter` until they are durable. Returns `false` if there is nothing to wait
@@ -164,7 +180,7 @@ impl Journal {
         changed.retain(|key| !key.is_transient());
         let awake = core::mem::take(&mut own.awake_unsaved);
         let heartbeat = core::mem::take(&mut own.heartbeat_unsaved);
-        if changed.is_empty() && !awake && !heartbeat && !self.rewrite {
+        if changed.is_empty() && !awake && !heartbeat && !self.rewrite && !self.is_newly_confirmed(own) {
             // What an earlier command has changed may still be on its way to the disk.
             let Some((waiter, mut last)) = waiter.zip(self.writes.last_entry()) else { return false };
             last.get_mut().waiters.push(waiter);
@@ -186,6 +202,14 @@ impl Journal {
         if awake || compact && own.last_running > 0 {
             put_number(AWAKE, own.on_stepped_clock(own.last_running), &mut bytes);
         }
+        if let Some(Stamp { generation, version }) = own.unconfirmed_after().filter(|_| compact) {
+            let mut value = Vec::new();
+            Writer::new(&mut value, Dialect::Gossip).uint(generation).uint(version);
+            append(&mut bytes, Entry::Put { key: UNCONFIRMED, value: &value });
+        } else if self.is_newly_confirmed(own) && !compact {
+            append(&mut bytes, Entry::Delete { key: UNCONFIRMED });
+        }
+        self.is_unconfirmed = own.unconfirmed_after().is_some();
         if compact {
             let mut stored = Vec::from_iter(table.of_owner(&own.me).filter(|it| !it.key().is_transient()));
             stored.sort_by_cached_key(|record| position(table, record));
@@ -289,7 +313,9 @@ fn put_record(own: &LocalRecords, table: &Table, key: &Key, out: &mut Vec<u8>) {
             Writer::new(&mut value, Dialect::Gossip).nil();
         }
     }
-    if own.is_by_client(key) {
+    if own.is_unconfirmed(key) {
+        Writer::new(&mut value, Dialect::Gossip).bool(own.is_by_client(key)).bool(true);
+    } else if own.is_by_client(key) {
         Writer::new(&mut value, Dialect::Gossip).bool(true);
     }
     append(out, Entry::Put { key: &name, value: &value });
@@ -309,5 +335,6 @@ fn log_key(key: &Key) -> Vec<u8> {
 fn read_record(r: &mut Reader<'_>, seed: u64, texts: &mut Interner) -> Result<SavedRecord, Malformed> {
     let update = Update::decode(r, seed, texts)?;
     let spec = if r.take_nil() { None } else { Some(read_spec(r, texts)?) };
-    Ok(SavedRecord { update, spec, is_by_client: r.bool().unwrap_or(false) })
+    let is_by_client = r.bool().unwrap_or(false);
+    Ok(SavedRecord { update, spec, is_by_client, is_unconfirmed: r.bool().unwrap_or(false) })
 }

@@ -96,6 +96,8 @@ pub(crate) struct Recovered {
     pub(crate) last_running: Option<u64>,
     /// When the results of its probes were last known to be current, in the same unit.
     pub(crate) heartbeat: Option<u64>,
+    /// If that run met no peer, the last change that was saved before it.
+    pub(crate) unconfirmed_after: Option<Stamp>,
     pub(crate) records: Vec<SavedRecord>,
 }
 
@@ -105,6 +107,8 @@ pub(crate) struct SavedRecord {
     /// The definition, if the record is a check that this agent runs.
     pub(crate) spec: Option<CheckSpec>,
     pub(crate) is_by_client: bool,
+    /// No client has changed the record since [`Recovered::unconfirmed_after`].
+    pub(crate) is_unconfirmed: bool,
 }
 
 impl LocalRecords {
@@ -184,7 +188,7 @@ impl LocalRecords {
         self.restored = Restored::of(&recovered, &self.me);
         self.heartbeat = recovered.heartbeat.unwrap_or_else(|| self.time_of_day(cx));
         let (mut checks, mut renamed) = (Vec::new(), None);
-        for SavedRecord { update, spec, is_by_client } in recovered.records {
+        for SavedRecord { update, spec, is_by_client, .. } in recovered.records {
             let key = update.key();
             if !is_by_client && key.node == key.owner && key.kind != Kind::Node {
                 self.configured.insert(self.key(key.kind, &key.id));

@@ -92,6 +92,35 @@ fn a_change_after_the_restart_wins_over_a_lost_one() {
 }
 
 #[test]
+fn restarts_without_peers_do_not_revive_instances() {
+    let saved = |cluster: &mut Cluster| {
+        for name in ["removed", "drained", "returned"] {
+            cluster.register(OWNER, Registration::of(name));
+        }
+        cluster.register(OWNER, Registration::of("failed").ttl(secs(3600)));
+    };
+    let lost = |cluster: &mut Cluster| {
+        cluster.deregister(OWNER, "removed");
+        cluster.deregister(OWNER, "returned");
+        cluster.maintain(OWNER, Some("drained"), Some("upgrade"));
+        cluster.refresh(OWNER, "failed", Health::Critical);
+        cluster.run(secs(1)).partition(&[OWNER]);
+    };
+    for (seed, restarts) in [(0, 1), (1, 3)] {
+        let mut cluster = restarted(seed, 2, saved, lost);
+        cluster.register(OWNER, Registration::of("returned"));
+        for _ in 0..restarts {
+            cluster.run(secs(2)).crash(OWNER).restart(OWNER);
+        }
+        cluster.run(secs(2)).heal().run(secs(60));
+        assert!(cluster.all_hold_health(OWNER, "removed", None));
+        assert!(cluster.all_hold_health(OWNER, "drained", Some(Health::Critical)));
+        assert!(cluster.all_hold_health(OWNER, "failed", Some(Health::Critical)));
+        assert!(cluster.all_hold_health(OWNER, "returned", Some(Health::Passing)));
+    }
+}
+
+#[test]
 fn a_demoted_primary_and_a_drained_node_stay_so() {
     let register = |tag| move |it: &mut Cluster| _ = it.register(OWNER, Registration::of("db").tags(&[tag]));
     let mut cluster = restarted(0, 2, register("primary"), |cluster| {

@@ -3,6 +3,7 @@
 //! An owner normally overrides whatever peers say about its records. With an outdated log, that would revive instances that
 //! were removed, drained or failing. So if a peer has a later version from the run that wrote the log, the owner repeats
 //! that change. It never recovers a change that would make an instance healthier, and never overrides a change of this run.
+//! A run that meets no peer cannot recover anything, so it leaves the task to the next run.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
@@ -46,13 +47,26 @@ impl Restored {
         let is_registration = |key: &&Key| {
             *key.owner == *me && !key.is_property() && (key.kind != Kind::Node || key.is_external())
         };
-        let unchanged: BTreeSet<Key> = updates().map(Update::key).filter(is_registration).cloned().collect();
-        let last_saved = updates().map(Update::stamp).max().filter(|_| !unchanged.is_empty())?;
+        updates().map(Update::key).find(is_registration)?;
+        let last_saved = recovered.unconfirmed_after.or_else(|| updates().map(Update::stamp).max())?;
+        let unchanged =
+            recovered.records.iter().filter(|it| it.is_unconfirmed || recovered.unconfirmed_after.is_none());
+        let unchanged = unchanged.map(|it| it.update.key()).filter(is_registration).cloned().collect();
         Some(Box::new(Restored { generation: recovered.generation, last_saved, unchanged, until: None }))
     }
 }
 
 impl LocalRecords {
+    /// The last saved change of earlier runs, until this run meets a peer that can report later ones.
+    pub(crate) fn unconfirmed_after(&self) -> Option<Stamp> {
+        self.restored.as_ref().filter(|it| it.until.is_none()).map(|it| it.last_saved)
+    }
+
+    /// Whether a change after [`unconfirmed_after`](Self::unconfirmed_after) would still apply to this record.
+    pub(crate) fn is_unconfirmed(&self, key: &Key) -> bool {
+        self.restored.as_ref().is_some_and(|it| it.until.is_none() && it.unchanged.contains(key))
+    }
+
     /// Keeps a lost change from overriding what this run has learned about a record.
     pub(super) fn mark_current(&mut self, key: &Key) {
         if let Some(restored) = &mut self.restored {
@@ -78,7 +92,7 @@ impl LocalRecords {
     /// Repeats the change that `received` describes, if the previous run made it and the log lacks it.
     pub(super) fn recover_lost_write(&mut self, cx: &mut Context, table: &mut Table, received: &Update) {
         let (key, stamp) = (received.key(), received.stamp());
-        let is_lost = |it: &&Restored| stamp.generation == it.generation && stamp > it.last_saved;
+        let is_lost = |it: &&Restored| stamp.generation <= it.generation && stamp > it.last_saved;
         let Some(restored) = self.restored.as_deref().filter(is_lost) else { return };
         let is_unchanged = restored.unchanged.contains(key);
         match received {
