@@ -6,7 +6,7 @@ use tidings_core::registry::check::{CheckSpec, Health};
 use tidings_core::registry::command::{RegistryCommand, RegistryError};
 use tidings_core::{Command, CommandError, MemberEventKind, Status};
 use tidings_sim::registry::Registration;
-use tidings_sim::{Cluster, FaultKind, HostId, LinkPick, Pick, Plan, each_seed};
+use tidings_sim::{Cluster, FaultKind, HostId, LinkPick, Pick, Plan, RestartMode, each_seed};
 
 use crate::protocol::registry::write;
 use crate::protocol::{assert_never_reported, held, ms, reported_members, secs};
@@ -155,18 +155,27 @@ fn peers_that_probe_rarely_do_not_make_it_unreachable() {
 /// The manual states these times. Such a member probes one peer every 8 s, and nobody confirms its suspicions.
 #[test]
 fn a_member_that_is_cut_off_drops_the_others_one_by_one() {
-    for (members, limit) in [(5, 70), (20, 240)] {
+    for (members, limit) in [(5, 60), (20, 240)] {
         each_seed(0..10, |seed| {
             let mut cluster = start(Cluster::lan(members).seed(seed));
             cluster.partition(&[HOST]);
             let is_alone = |it: &Cluster| {
                 it.instances(HOST, "web").iter().filter(|it| it.health == Health::Passing).count() == 1
             };
-            let seconds = (1..=limit).find(|_| is_alone(cluster.run(secs(1))));
-            println!("{members} members: {seconds:?} s");
-            assert!(seconds.is_some());
+            cluster.eventually(secs(limit), is_alone);
         });
     }
+}
+
+#[test]
+fn instances_of_the_previous_run_are_not_offered_at_a_new_address() {
+    each_seed(0..8, |seed| {
+        let mut cluster = start(Cluster::lan(5).seed(seed));
+        let old = cluster.host(HOST).addr();
+        cluster.crash_for(HOST, ms(200), RestartMode::NewAddress);
+        cluster.eventually(secs(10), |it| held(it, 0, "n1").is_some_and(|member| member.addr() != old));
+        cluster.eventually(secs(5), |it| it.all_hold_health(HOST, "web", None));
+    });
 }
 
 #[test]

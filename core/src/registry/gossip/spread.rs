@@ -248,9 +248,7 @@ impl Registry {
             // This is probably a record of the name's holder, which must not be corrected.
             return MergeResult::Known;
         }
-        // A node that has restarted at a corrected address must remove this check while its old address is still on record.
-        let is_own_check = update.key().is_reachability_check() && *owner == members.local.name;
-        if is_held_back(members, swim, owner) && !is_own_check {
+        if is_held_back(members, swim, owner) {
             self.held_back.push(cx.now, update.clone());
             return MergeResult::Known;
         }

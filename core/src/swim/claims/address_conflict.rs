@@ -224,6 +224,8 @@ impl Swim {
         self.merge_alive(cx, cluster, claim.addr, &claim.about(name));
         if *name == cluster.members.local.name {
             cluster.members.confirm_own_name(cx);
+            // Peers now offer the previous run's instances at this address, until this node corrects them.
+            self.name_moved(cx, name);
         }
     }
 
