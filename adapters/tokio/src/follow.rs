@@ -94,7 +94,9 @@ impl AddressFollower {
             found.into_iter()
         };
         let home = Some(self.home.as_deref()?);
-        if let Some(ip) = select(home).find(|ip| !self.others.contains(ip)) {
+        // While the current address works on this interface, a further one may be a floating address that has just arrived.
+        let considered = if interface == self.home { 1 } else { usize::MAX };
+        if let Some(ip) = select(home).take(considered).find(|ip| !self.others.contains(ip)) {
             return Some(ip).filter(|ip| *ip != current);
         }
         if !is_lost || now.since(lost_at) < LEASE_GAP {

@@ -117,8 +117,11 @@ impl Host {
         let is_like_first = |ip: IpAddr| ip.is_ipv4() == self.first.is_ipv4();
         let like_first =
             |name: &str| best_address_among(self.first, |it| it.name == name && is_like_first(it.ip()));
+        let is_first_back = all.iter().any(|it| it.ip() == self.first && it.name == *home);
         let next = match &mut self.follow {
             Follow::Selected(follower) => follower.successor(now, ip, &[]),
+            // It may also have moved to a floating address, which can leave for another host.
+            Follow::Host | Follow::Interface(_) if ip != self.first && is_first_back => Some(self.first),
             _ if interface == Some(home) && is_like_first(ip) => None,
             Follow::Nothing => None,
             Follow::Interface(name) => {

@@ -148,6 +148,17 @@ fn a_floating_address_is_used_only_until_the_lease_is_back() {
 }
 
 #[test]
+fn the_default_address_also_returns_from_a_floating_one() {
+    let Some(network) = build("default") else { return };
+    let b = start(&network, "b", &[]);
+    ip_addr(&network, "b", "add 10.77.0.102/32");
+    ip_addr(&network, "b", "del 10.77.0.2/24");
+    b.wait_for("now advertising 10.77.0.102:7946", 1);
+    ip_addr(&network, "b", "add 10.77.0.2/24");
+    b.wait_for("now advertising 10.77.0.2:7946", 1);
+}
+
+#[test]
 fn a_gateway_moves_in_both_pools() {
     let Some(network) = build("gateway") else { return };
     let key = format!("-wan-encrypt={}", run(&network, "a", "tidings keygen").trim());
