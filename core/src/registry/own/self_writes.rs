@@ -29,6 +29,9 @@ impl LocalRecords {
         write: Write,
     ) -> Result<(), RegistryError> {
         let Write { mut service, mut checks, .. } = write;
+        if let Some(id) = self.removed_check_in(&checks) {
+            return Err(RegistryError::Probed(id.to_string()));
+        }
         checks.retain(|(id, check)| !self.repeats_own_result(id, check));
         let mut configured = None;
         if let Some((id, new)) = &mut service
@@ -70,6 +73,19 @@ impl LocalRecords {
         let is_run = |probe: &Probe| matches!(probe, Probe::Run { .. } | Probe::Maintenance);
         [MEMBERSHIP, NODE_UNREACHABLE].contains(&id)
             || self.check(id).is_some_and(|known| is_run(&known.spec.probe))
+    }
+
+    /// Finds an outdated copy of a check that this agent has since removed. Nothing would ever update its status again.
+    fn removed_check_in<'a>(&self, checks: &'a [(Text, Check)]) -> Option<&'a Text> {
+        let is_written_back = checks.iter().any(|(id, _)| **id == *MEMBERSHIP);
+        let is_copy = |check: &Check| {
+            *check.kind == *"maintenance"
+                || is_written_back && !check.kind.is_empty() && check.definition.is_none()
+        };
+        checks
+            .iter()
+            .find(|(id, check)| is_copy(check) && self.check(id).is_none() && **id != *NODE_UNREACHABLE)
+            .map(|(id, _)| id)
     }
 
     /// Whether a client has only sent back a check whose status this agent sets. The output is not compared, because it

@@ -110,6 +110,21 @@ fn a_change_to_a_check_that_the_agent_runs_rejects_the_whole_write() {
 }
 
 #[test]
+fn an_outdated_entry_does_not_restore_a_removed_check() {
+    for (removal, id) in [
+        ("service/maintenance/db?enable=false", "_service_maintenance:db"),
+        ("check/deregister/probed", "probed"),
+    ] {
+        let agent = agent_with_db();
+        let entry = db(agent.http);
+        put(agent.http, &format!("/v1/agent/{removal}"), &Value::Null);
+        let response = agent.put(REGISTER, &registration(&entry));
+        assert_eq!((response.status, response.text().contains(id)), (500, true), "{}", response.text());
+        assert_eq!(agent.get("/v1/agent/checks").get(id), None);
+    }
+}
+
+#[test]
 fn an_external_node_keeps_any_metadata_within_the_size_of_a_record() {
     let agent = Agent::start(&json!({}), &[]);
     let node = |meta: &Value| json!({"Node": "rds", "Address": "127.0.9.1", "NodeMeta": meta});
