@@ -62,6 +62,14 @@ fn a_clock_that_was_set_back_during_the_downtime_does_not_extend_a_ttl() {
 }
 
 #[test]
+fn downtime_counts_against_a_ttl_that_was_registered_as_passing() {
+    let mut agent = start(&[], START);
+    let ttl = check("c1", Probe::Ttl(300 * SECOND));
+    agent.register("1", vec![CheckSpec { status: Some(Health::Passing), ..ttl }]);
+    assert_eq!(seconds_until_expiry(start(&agent.disk, START + 2 * MINUTE)), 189);
+}
+
+#[test]
 fn a_probe_result_survives_a_step_and_a_quick_restart() {
     for step in [10 * MINUTE, -10 * MINUTE] {
         let mut agent = start(&[], START);

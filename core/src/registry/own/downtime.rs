@@ -50,7 +50,7 @@ impl LocalRecords {
         }
     }
 
-    /// Called for each report of a TTL check.
+    /// Called for each report of a TTL check, and for a new one that starts healthy.
     pub(super) fn record_running(&mut self, cx: &Context) {
         let now = self.time_of_day(cx);
         if Duration::from_millis(now.abs_diff(self.last_running)) >= EVERY {

@@ -144,6 +144,10 @@ impl LocalRecords {
         if matches!(spec.probe, Probe::Run { .. }) && spec.status.is_some_and(|it| it != Health::Critical) {
             self.start_heartbeat(cx);
         }
+        let starts_healthy = before.is_none() && spec.status.is_some_and(|it| it != Health::Critical);
+        if matches!(spec.probe, Probe::Ttl(_)) && starts_healthy {
+            self.record_running(cx);
+        }
         self.start_check(cx, spec, before.as_ref(), output);
     }
 
