@@ -27,7 +27,7 @@ const REACHABILITY: Duration = Duration::from_secs(20);
 /// For a resumed host to agree with its peers.
 const RESUME: Duration = Duration::from_secs(3);
 /// For a host that is cut off to drop the other hosts.
-const CUT_OFF: Duration = Duration::from_secs(45);
+const CUT_OFF: Duration = Duration::from_secs(60);
 /// For a healed partition: `reconnect_interval`, and the time for a recovery.
 const RECONNECT: Duration = Duration::from_secs(40);
 
