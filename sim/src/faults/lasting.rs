@@ -89,7 +89,7 @@ pub enum LastingFault {
     /// The processes crash for good.
     Crash,
     /// The members leave the cluster.
-    Leave,
+    GracefulLeave,
     /// Members remember failed and left members for 45 s instead of 24 hours, and deletions for 90 s instead of 72 hours.
     ShortRetention,
 }
@@ -124,7 +124,7 @@ impl LastingFault {
     ];
     pub(crate) const SUSPENSIONS: [Self; 3] =
         [Self::Suspend, Self::SuspendClocksStop, Self::SuspendClocksJump];
-    pub(crate) const DEPARTURES: [Self; 3] = [Self::PowerLoss, Self::Crash, Self::Leave];
+    pub(crate) const DEPARTURES: [Self; 3] = [Self::PowerLoss, Self::Crash, Self::GracefulLeave];
 
     /// Whether the fault takes its hosts away for a time, so that it needs a duration.
     pub(crate) fn is_temporary(self) -> bool {
@@ -237,7 +237,7 @@ impl<R> Injector<'_, R> {
                     _ => FaultKind::Suspend { members },
                 });
             }
-            LastingFault::Leave => self.effects.extend(hosts.into_iter().map(Effect::Leave)),
+            LastingFault::GracefulLeave => self.effects.extend(hosts.into_iter().map(Effect::Leave)),
             // The workload or the members' settings implement the others.
             _ => {}
         }

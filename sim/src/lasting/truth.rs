@@ -9,7 +9,7 @@ use tidings_core::{Command, Input, Token};
 
 use super::clients::{NOISE, PROBED};
 use super::setup::Setup;
-use crate::faults::LastingFault::{HungProbes, Leave};
+use crate::faults::LastingFault::{GracefulLeave, HungProbes};
 use crate::net::HostId;
 use crate::rider::Rider;
 use crate::watch::Observation;
@@ -109,7 +109,7 @@ impl Ledger {
         let is_unreachable = setup.is_unreachable(owner, now);
         let departure = match setup.absence(owner, now) {
             // Only gossip announces a leave, so without UDP it may look like a crash.
-            Some(fault) if fault.kind == Leave && setup.has_udp(owner) => Some(Change::Leave),
+            Some(fault) if fault.kind == GracefulLeave && setup.has_udp(owner) => Some(Change::Leave),
             Some(_) => Some(Change::Crash),
             None if world.host(owner).node().is_none() => Some(Change::Crash),
             None if setup.has_path(owner) => None,
