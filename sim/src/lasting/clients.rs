@@ -143,7 +143,7 @@ impl<'a> Clients<'a> {
         let is_ours = |spec: &CheckSpec| matches!(spec.probe, Probe::Ttl(_) | Probe::Maintenance);
         let failing = |id: &str| {
             node.checks()
-                .find(|it| *it.spec.service_id == *id && it.status != Health::Passing && is_ours(&it.spec))
+                .find(|it| *it.spec.service_id == *id && it.status != Health::Passing && is_ours(it.spec))
         };
         if let Some(check) = failing("").or(failing(id)).filter(|_| self.rng.chance(0.6)) {
             if check.spec.probe != Probe::Maintenance {
