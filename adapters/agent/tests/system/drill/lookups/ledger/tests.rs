@@ -103,7 +103,7 @@ fn a_resumed_host_must_not_offer_or_revive_a_dead_one() {
 fn a_change_behind_a_partition_is_due_after_the_partition() {
     let events = [(10, Begin(1, Fault::CutOff)), (20, Health(false)), (30, End(1, Fault::CutOff))];
     check(&events, &[("10+ 6x 14- 1+ 49-", [0, 0, 0, 0]), ("10+ 6x 14- 50+", [10, 0, 0, 0])]);
-    check(&[(10, Begin(0, Fault::CutOff))], &[("10+ 41x 9-", [0, 0, 0, 0]), ("10+ 50x", [5, 0, 0, 0])]);
+    check(&[(10, Begin(0, Fault::CutOff))], &[("10+ 56x 9-", [0, 0, 0, 0]), ("10+ 65x", [5, 0, 0, 0])]);
 }
 
 #[test]
