@@ -43,7 +43,7 @@ impl Held {
     }
 
     fn wait_a_second(&mut self) -> Vec<Result<Reply, CommandError>> {
-        self.agent.now = self.agent.now + SECOND;
+        self.agent.now += SECOND;
         self.input(Input::Timeout)
     }
 
