@@ -5,7 +5,7 @@
 //! separate threads, whose number is limited for the whole process:
 //!
 //! * Callers that need the same name share one lookup.
-//! * Each [`Class`] of names has its own threads, so names that keep timing out cannot take those of the others.
+//! * Each class of names has its own threads, so names that keep timing out cannot take those of the others.
 //!
 //! No address is cached, so every result comes from a lookup that was running during the call.
 
