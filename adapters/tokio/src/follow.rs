@@ -48,6 +48,8 @@ pub struct AddressFollower {
     selector: AddressSelector,
     /// The preferred interface. It is unknown until the host has had the address.
     home: Option<String>,
+    /// The address at the start.
+    first: IpAddr,
     /// The last address that was in use on that interface.
     home_address: IpAddr,
     /// The host's other addresses when it last had `home_address`.
@@ -63,7 +65,7 @@ impl AddressFollower {
     pub fn new(ip: IpAddr, selector: AddressSelector) -> AddressFollower {
         let all = if_addrs::get_if_addrs().unwrap_or_default();
         let (home, others) = (interface_of(&all, ip), addresses_except(&all, ip));
-        AddressFollower { selector, home, home_address: ip, others, lost_at: None }
+        AddressFollower { selector, home, first: ip, home_address: ip, others, lost_at: None }
     }
 
     /// The address to use instead of `current`, if it should change. It is none of those that are `taken`.
@@ -73,6 +75,10 @@ impl AddressFollower {
         let is_lost = interface.is_none();
         let lost_at = self.lost_at.take().unwrap_or(now);
         self.lost_at = is_lost.then_some(lost_at);
+        // A floating address that arrived just before the loss looks like a new lease.
+        if current != self.first && interface_of(&all, self.first).is_some() && !taken.contains(&self.first) {
+            return Some(self.first);
+        }
         // An address can be handed to another interface, such as a new bridge or bond.
         if !is_lost
             && (interface == self.home && !self.others.contains(&current) || current == self.home_address)

@@ -148,14 +148,16 @@ fn a_floating_address_is_used_only_until_the_lease_is_back() {
 }
 
 #[test]
-fn the_default_address_also_returns_from_a_floating_one() {
-    let Some(network) = build("default") else { return };
-    let b = start(&network, "b", &[]);
-    ip_addr(&network, "b", "add 10.77.0.102/32");
-    ip_addr(&network, "b", "del 10.77.0.2/24");
-    b.wait_for("now advertising 10.77.0.102:7946", 1);
-    ip_addr(&network, "b", "add 10.77.0.2/24");
-    b.wait_for("now advertising 10.77.0.2:7946", 1);
+fn an_agent_returns_from_a_floating_address_that_looked_like_a_new_lease() {
+    for (test, flags) in [("default", &[][..]), ("sudden", &["-bind={{ GetInterfaceIP `eth0` }}"])] {
+        let Some(network) = build(test) else { return };
+        let b = start(&network, "b", flags);
+        ip_addr(&network, "b", "add 10.77.0.102/32");
+        ip_addr(&network, "b", "del 10.77.0.2/24");
+        b.wait_for("now advertising 10.77.0.102:7946", 1);
+        ip_addr(&network, "b", "add 10.77.0.2/24");
+        b.wait_for("now advertising 10.77.0.2:7946", 1);
+    }
 }
 
 #[test]
