@@ -1,8 +1,8 @@
 //! Decides when and where an address moves that a rule has selected, such as one of the agent's address templates.
 //!
-//! An address moves only after the host has lost it. Between two DHCP leases, a rule such as "the first private address"
-//! selects whatever is left, so a new address on the same interface is preferred to all others. An address that the host
-//! already had, such as a floating one, is only a fallback.
+//! An address moves after the host has lost it, and moves back when the host has the first one again. Between two DHCP
+//! leases, a rule such as "the first private address" selects whatever is left, so a new address on the same interface is
+//! preferred to all others. An address that the host already had, such as a floating one, is only a fallback.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -50,7 +50,7 @@ pub struct AddressFollower {
     home: Option<String>,
     /// The address at the start.
     first: IpAddr,
-    /// The last address that was in use on that interface.
+    /// The last address that was in use on the preferred interface.
     home_address: IpAddr,
     /// The host's other addresses when it last had `home_address`.
     others: Vec<IpAddr>,

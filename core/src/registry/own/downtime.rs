@@ -64,7 +64,7 @@ impl LocalRecords {
     pub(super) fn time_left(&self, cx: &Context, spec: &CheckSpec, awake: Option<u64>) -> Option<Duration> {
         let Probe::Ttl(ttl) = spec.probe else { return None };
         let (now, awake) = (self.time_of_day(cx), awake?);
-        // If the clock was set back while the agent was down, the downtime is unknown, and the step stands in for it. A
+        // If the clock was set back while the agent was down, the downtime is unknown, so the step counts instead. A
         // program's own generation may be a mere counter, which is always behind.
         let is_wall_clock = cx.config.registry.has_assigned_generation();
         let off = if is_wall_clock { now.abs_diff(awake) } else { now.saturating_sub(awake) };
