@@ -114,32 +114,34 @@ struct Found {
 /// The address that other members should use, of one interface or of all.
 #[must_use]
 pub fn best_address(listening: IpAddr, interface: Option<&str>) -> Option<IpAddr> {
-    best_address_among(listening, |entry| interface.is_none_or(|name| entry.name == name))
+    ranked_addresses(listening, |entry| interface.is_none_or(|name| entry.name == name)).first().copied()
 }
 
-pub(crate) fn best_address_among(
+/// The eligible addresses that other members could use, the best one first.
+pub(crate) fn ranked_addresses(
     listening: IpAddr,
     is_eligible: impl Fn(&if_addrs::Interface) -> bool,
-) -> Option<IpAddr> {
-    let mut all = if_addrs::get_if_addrs().ok()?;
+) -> Vec<IpAddr> {
+    let mut all = if_addrs::get_if_addrs().unwrap_or_default();
     all.retain(is_eligible);
     let all: Vec<Found> =
         all.iter().map(|entry| Found { ip: entry.ip(), is_inner: os::is_bridge_or_down(entry) }).collect();
-    choose(&all, listening, default_route_source())
+    rank(&all, listening, default_route_source())
 }
 
-/// The address of this host that others should use, if the sockets listen on all of a family: a private one (the one on the
-/// default route before others), then any that is not this host's own. Those of bridges and of interfaces that are down come
-/// last, unless the default route leads there.
-fn choose(all: &[Found], listening: IpAddr, preferred: Option<IpAddr>) -> Option<IpAddr> {
-    let usable = all.iter().filter(|Found { ip, .. }| {
+/// Orders the addresses of this host that others could use, if the sockets listen on all of a family: private ones (the one
+/// on the default route before others), then any that is not this host's own. Those of bridges and of interfaces that are
+/// down come last, unless the default route leads there.
+fn rank(all: &[Found], listening: IpAddr, preferred: Option<IpAddr>) -> Vec<IpAddr> {
+    let mut usable = all.to_vec();
+    usable.retain(|Found { ip, .. }| {
         (ip.is_ipv4() || listening.is_ipv6()) && !ip.is_loopback() && !is_link_local(ip)
     });
-    let rank = |Found { ip, is_inner }: &&Found| {
+    usable.sort_by_key(|Found { ip, is_inner }| {
         let is_preferred = Some(*ip) == preferred;
         (*is_inner && !is_preferred, !is_private(ip), !is_preferred, ip.is_ipv6())
-    };
-    usable.min_by_key(rank).map(|found| found.ip)
+    });
+    usable.into_iter().map(|found| found.ip).collect()
 }
 
 pub(crate) fn is_link_local(ip: &IpAddr) -> bool {
@@ -195,6 +197,7 @@ mod tests {
 
     #[test]
     fn the_advertised_address_is_reachable() {
+        let choose = |all: &[Found], listening, route| rank(all, listening, route).first().copied();
         let all =
             ["127.0.0.1", "169.254.0.9", "203.0.113.7", "fd00::2", "10.0.0.5", "192.168.1.4", "fe80::1"];
         let ip = |text: &str| text.parse::<IpAddr>().unwrap();

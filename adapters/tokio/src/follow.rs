@@ -1,4 +1,4 @@
-//! Decides when and where an address moves that a rule has selected, such as one of the agent's address templates.
+//! Decides when and where an address moves that a rule has selected: detection, or one of the agent's address templates.
 //!
 //! An address moves after the host has lost it, and moves back when the host has the first one again. Between two DHCP
 //! leases, a rule such as "the first private address" selects whatever is left, so a new address on the same interface is
@@ -13,7 +13,7 @@ use std::time::Duration;
 use if_addrs::Interface;
 use tidings_core::Time;
 
-use crate::bind::{default_route_source, is_link_local};
+use crate::bind::{default_route_source, is_link_local, ranked_addresses};
 use crate::os;
 
 /// Time for an interface to get its next address, before another interface is used.
@@ -32,6 +32,18 @@ impl AddressSelector {
         select: impl Fn(IpAddr, Option<&str>) -> Vec<IpAddr> + Send + Sync + RefUnwindSafe + 'static,
     ) -> AddressSelector {
         AddressSelector(Arc::new(select))
+    }
+
+    /// The rule that detects an address, on the interface `only` or on any. It prefers the IP version of `first`.
+    pub(crate) fn best(listening: IpAddr, first: IpAddr, only: Option<String>) -> AddressSelector {
+        AddressSelector::new(move |_, interface| {
+            let mut found = ranked_addresses(listening, |it| {
+                only.as_ref().is_none_or(|name| it.name == *name)
+                    && interface.is_none_or(|name| device(it) == name)
+            });
+            found.sort_by_key(|ip| ip.is_ipv4() != first.is_ipv4());
+            found
+        })
     }
 }
 
@@ -80,9 +92,10 @@ impl AddressFollower {
             return Some(self.first);
         }
         // An address can be handed to another interface, such as a new bridge or bond.
-        if !is_lost
-            && (interface == self.home && !self.others.contains(&current) || current == self.home_address)
-        {
+        let is_new_lease = interface == self.home
+            && !self.others.contains(&current)
+            && current.is_ipv4() == self.first.is_ipv4();
+        if !is_lost && (is_new_lease || current == self.home_address) {
             (self.home, self.home_address, self.others) =
                 (interface, current, addresses_except(&all, current));
             return None;
@@ -121,6 +134,10 @@ fn addresses_except(all: &[Interface], ip: IpAddr) -> Vec<IpAddr> {
 }
 
 fn interface_of(all: &[Interface], ip: IpAddr) -> Option<String> {
-    // Linux lists an address with a label as `eth0:1`.
-    all.iter().find(|it| it.ip() == ip)?.name.split(':').next().map(str::to_owned)
+    all.iter().find(|it| it.ip() == ip).map(|it| device(it).to_owned())
+}
+
+/// The interface's name without a label, which Linux appends as in `eth0:1`.
+fn device(interface: &Interface) -> &str {
+    interface.name.split_once(':').map_or(&interface.name, |(name, _)| name)
 }

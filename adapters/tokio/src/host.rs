@@ -5,23 +5,10 @@ use std::net::{IpAddr, SocketAddr};
 use tidings_core::Time;
 use tidings_core::diagnosis::HostNetwork;
 
-use crate::bind::{best_address, best_address_among, is_link_local};
+use crate::bind::is_link_local;
 use crate::error::SpawnError;
 use crate::follow::{AddressFollower, AddressSelector};
 use crate::options::Options;
-
-/// What the node does when the host loses its address.
-#[derive(Debug)]
-enum Follow {
-    /// It waits: the configuration names the address.
-    Nothing,
-    /// It listens on all addresses, and advertises another one.
-    Host,
-    /// It moves its sockets to the new address of this interface.
-    Interface(String),
-    /// It uses the next address that the application's rule selects.
-    Selected(AddressFollower),
-}
 
 /// What has happened to the address that the node uses.
 #[derive(Debug)]
@@ -35,15 +22,14 @@ pub(crate) enum Change {
 /// The addresses that a node uses, compared with those of its host.
 #[derive(Debug)]
 pub(crate) struct Host {
-    follow: Follow,
+    /// `None`: the configuration names the address, so the node waits for it to return.
+    follower: Option<AddressFollower>,
     /// Follows an advertised address that differs from the one specific address that the node listens on.
     separate_advertised: Option<AddressFollower>,
     listening: SocketAddr,
     advertised: SocketAddr,
-    /// The interface that had the address at the start; `None`: loopback, or an address of a NAT.
-    home: Option<String>,
-    /// The address that the host had to have at the start.
-    first: IpAddr,
+    /// The host had the address at the start. It is not a loopback address, or that of a NAT.
+    is_own: bool,
     is_lost: bool,
     next_check: Time,
 }
@@ -56,34 +42,25 @@ impl Host {
         advertised: SocketAddr,
         is_detected: bool,
     ) -> Host {
-        let follower = |addr: SocketAddr, selector: &Option<AddressSelector>| {
-            selector.clone().map(|selector| AddressFollower::new(addr.ip(), selector))
+        let is_wildcard = listening.ip().is_unspecified();
+        let ip = if is_wildcard { advertised.ip() } else { listening.ip() };
+        let selector = match (is_wildcard, &options.interface) {
+            (true, _) if is_detected => Some(AddressSelector::best(listening.ip(), ip, None)),
+            (true, _) => options.advertise_selector.clone(),
+            (false, Some(name)) => Some(AddressSelector::best(ip, ip, Some(name.clone()))),
+            (false, None) => options.bind_selector.clone(),
         };
-        let mut of_advertised = follower(advertised, &options.advertise_selector);
-        let follow = match (listening.ip().is_unspecified(), &options.interface) {
-            (true, _) if is_detected => Follow::Host,
-            (true, _) => of_advertised.take().map_or(Follow::Nothing, Follow::Selected),
-            (false, Some(name)) => Follow::Interface(name.clone()),
-            (false, None) => {
-                follower(listening, &options.bind_selector).map_or(Follow::Nothing, Follow::Selected)
-            }
-        };
-        let mut host = Host {
-            follow,
-            separate_advertised: of_advertised.filter(|_| advertised.ip() != listening.ip()),
+        let separate = options.advertise_selector.clone().filter(|_| advertised.ip() != ip);
+        let all = if_addrs::get_if_addrs().unwrap_or_default();
+        Host {
+            follower: selector.map(|selector| AddressFollower::new(ip, selector)),
+            separate_advertised: separate.map(|selector| AddressFollower::new(advertised.ip(), selector)),
             listening,
             advertised,
-            home: None,
-            first: advertised.ip(),
+            is_own: !ip.is_loopback() && all.iter().any(|it| it.ip() == ip),
             is_lost: false,
             next_check: Time::ZERO + AddressFollower::INTERVAL,
-        };
-        host.first = host.ip();
-        if !host.ip().is_loopback() {
-            let all = if_addrs::get_if_addrs().unwrap_or_default();
-            host.home = all.into_iter().find(|it| it.ip() == host.ip()).map(|it| it.name);
         }
-        host
     }
 
     /// The address that the host must have.
@@ -109,35 +86,18 @@ impl Host {
             self.next_check = now;
             return Some(Change::Moved(self.advertised));
         }
-        let home = self.home.as_ref()?;
-        let (ip, all) = (self.ip(), if_addrs::get_if_addrs().ok()?);
-        let interface = all.iter().find(|it| it.ip() == ip).map(|it| &it.name);
-        // Between two DHCP leases the node may have moved to whatever was left, such as a bridge of containers, or an
-        // address of the other IP version.
-        let is_like_first = |ip: IpAddr| ip.is_ipv4() == self.first.is_ipv4();
-        let like_first =
-            |name: &str| best_address_among(self.first, |it| it.name == name && is_like_first(it.ip()));
-        let is_first_back = all.iter().any(|it| it.ip() == self.first && it.name == *home);
-        let next = match &mut self.follow {
-            Follow::Selected(follower) => follower.successor(now, ip, &[]),
-            // It may also have moved to a floating address, which can leave for another host.
-            Follow::Host | Follow::Interface(_) if ip != self.first && is_first_back => Some(self.first),
-            _ if interface == Some(home) && is_like_first(ip) => None,
-            Follow::Nothing => None,
-            Follow::Interface(name) => {
-                like_first(name).or_else(|| best_address(self.listening.ip(), Some(name)))
-            }
-            Follow::Host => like_first(home)
-                .or_else(|| best_address(self.listening.ip(), Some(home)))
-                .or_else(|| best_address(self.listening.ip(), None)),
-        };
-        if let Some(next) = next.filter(|next| *next != ip)
+        if !self.is_own {
+            return None;
+        }
+        let ip = self.ip();
+        let is_lost = if_addrs::get_if_addrs().ok()?.iter().all(|it| it.ip() != ip);
+        if let Some(next) = self.follower.as_mut().and_then(|it| it.successor(now, ip, &[]))
             && self.move_to(next, listen).is_ok()
         {
             self.is_lost = false;
             return Some(Change::Moved(self.advertised));
         }
-        match (std::mem::replace(&mut self.is_lost, interface.is_none()), self.is_lost) {
+        match (std::mem::replace(&mut self.is_lost, is_lost), is_lost) {
             (false, true) => Some(Change::Lost(ip)),
             (true, false) => Some(Change::Restored(ip)),
             _ => None,
@@ -179,7 +139,7 @@ impl Host {
         };
         // The application may have advertised another address by itself.
         let is_used = advertised == self.advertised.ip() || !listening.is_unspecified();
-        network.lost = Some(self.ip()).filter(|ip| is_used && self.home.is_some() && !has(*ip));
+        network.lost = Some(self.ip()).filter(|ip| is_used && self.is_own && !has(*ip));
         network.advertises_foreign = !has(advertised);
         network.lacks_ipv4 = !sources.iter().any(IpAddr::is_ipv4);
         network.lacks_ipv6 = !sources.iter().any(IpAddr::is_ipv6);

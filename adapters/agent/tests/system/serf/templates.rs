@@ -120,31 +120,35 @@ fn consuls_templates_are_followed_and_a_reload_still_works() {
 
 #[test]
 fn another_interface_is_used_only_until_the_first_has_an_address_again() {
-    let Some(network) = build("fallback") else { return };
-    let _a = start(&network, "a", &[]);
-    let b = start(&network, "b", &[JOIN, "-advertise={{ GetPrivateIP }}"]);
-    add_interface(&network, "b", "eth1", "10.88.0.2/16");
-    ip_addr(&network, "b", "del 10.77.0.2/24");
-    b.wait_for("no longer has the address 10.77.0.2", 1);
-    b.wait_for("now advertising 10.88.0.2:7946", 1);
-    ip_addr(&network, "b", "add 10.77.0.22/24");
-    wait_until_alive_at(&network, "10.77.0.22:7946");
-    assert_moves(&b, 2);
+    for (test, flags) in [("detected", &[JOIN][..]), ("fallback", &[JOIN, "-advertise={{ GetPrivateIP }}"])] {
+        let Some(network) = build(test) else { return };
+        let _a = start(&network, "a", &[]);
+        let b = start(&network, "b", flags);
+        add_interface(&network, "b", "eth1", "10.88.0.2/16");
+        ip_addr(&network, "b", "del 10.77.0.2/24");
+        b.wait_for("no longer has the address 10.77.0.2", 1);
+        b.wait_for("now advertising 10.88.0.2:7946", 1);
+        ip_addr(&network, "b", "add 10.77.0.22/24");
+        wait_until_alive_at(&network, "10.77.0.22:7946");
+        assert_moves(&b, 2);
+    }
 }
 
 #[test]
 fn a_floating_address_is_used_only_until_the_lease_is_back() {
-    let Some(network) = build("floating") else { return };
-    let _a = start(&network, "a", &[]);
-    let b = start(&network, "b", &[JOIN, "-bind={{ GetInterfaceIP `eth0` }}"]);
-    ip_addr(&network, "b", "add 10.77.0.102/32");
-    sleep(DECISION_TIME / 2);
-    ip_addr(&network, "b", "del 10.77.0.2/24");
-    b.wait_for("no longer has the address 10.77.0.2", 1);
-    b.wait_for("now advertising 10.77.0.102:7946", 1);
-    ip_addr(&network, "b", "add 10.77.0.2/24");
-    b.wait_for("now advertising 10.77.0.2:7946", 1);
-    assert_moves(&b, 2);
+    for (test, flag) in [("floating", "-bind={{ GetInterfaceIP `eth0` }}"), ("iface", "-iface=eth0")] {
+        let Some(network) = build(test) else { return };
+        let _a = start(&network, "a", &[]);
+        let b = start(&network, "b", &[JOIN, flag]);
+        ip_addr(&network, "b", "add 10.77.0.102/32");
+        sleep(DECISION_TIME / 2);
+        ip_addr(&network, "b", "del 10.77.0.2/24");
+        b.wait_for("no longer has the address 10.77.0.2", 1);
+        b.wait_for("now advertising 10.77.0.102:7946", 1);
+        ip_addr(&network, "b", "add 10.77.0.2/24");
+        b.wait_for("now advertising 10.77.0.2:7946", 1);
+        assert_moves(&b, 2);
+    }
 }
 
 #[test]
