@@ -217,6 +217,11 @@ impl Probe {
             Probe::Maintenance => "maintenance",
         }
     }
+
+    /// Whether this is the type of a TTL check or of an [`Action`]. Clients may give their own checks any other type.
+    pub(crate) fn is_kind(kind: &str) -> bool {
+        ["ttl", "http", "tcp", "udp", "script", "docker", "grpc", "alias"].contains(&kind)
+    }
 }
 
 /// What a periodic health check does each time it runs, such as sending an HTTP request. For how results map to

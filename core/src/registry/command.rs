@@ -225,4 +225,11 @@ pub enum RegistryError {
         /// This agent's share, in bytes.
         max: usize,
     },
+    /// [`RegistryCommand::Write`] contains an outdated copy of a check that the agent no longer runs. Nothing would
+    /// update its status again. Contains the check's ID.
+    #[error(
+        "check \"{0}\" is no longer run by its agent. Read the entry again, or omit the check's Type to register it \
+         with a fixed status"
+    )]
+    RemovedCheck(String),
 }

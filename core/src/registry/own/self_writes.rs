@@ -12,7 +12,7 @@ use crate::registry::anti_entropy::reachability::NODE_UNREACHABLE;
 use crate::registry::check::{Check, CheckSpec, Health, Probe};
 use crate::registry::command::{Erase, Erased, RegistryError, Write};
 use crate::registry::limits::fits;
-use crate::registry::record::{Body, Kind, Record};
+use crate::registry::record::{Body, Kind, Record, Update};
 use crate::registry::service::{Service, Text};
 use crate::registry::table::Table;
 
@@ -29,8 +29,8 @@ impl LocalRecords {
         write: Write,
     ) -> Result<(), RegistryError> {
         let Write { mut service, mut checks, .. } = write;
-        if let Some(id) = self.removed_check_in(&checks) {
-            return Err(RegistryError::Probed(id.to_string()));
+        if let Some(id) = self.removed_check_in(table, &checks) {
+            return Err(RegistryError::RemovedCheck(id.to_string()));
         }
         checks.retain(|(id, check)| !self.repeats_own_result(id, check));
         let mut configured = None;
@@ -76,15 +76,19 @@ impl LocalRecords {
     }
 
     /// Finds an outdated copy of a check that this agent has since removed. Nothing would ever update its status again.
-    fn removed_check_in<'a>(&self, checks: &'a [(Text, Check)]) -> Option<&'a Text> {
+    fn removed_check_in<'a>(&self, table: &Table, checks: &'a [(Text, Check)]) -> Option<&'a Text> {
+        // Tombstones do not survive a restart, but only a copy of an entry includes the membership check.
         let is_written_back = checks.iter().any(|(id, _)| **id == *MEMBERSHIP);
-        let is_copy = |check: &Check| {
-            *check.kind == *"maintenance"
-                || is_written_back && !check.kind.is_empty() && check.definition.is_none()
+        let was_removed = |id| matches!(table.latest(&self.key(Kind::Check, id)), Some(Update::Delete(..)));
+        let is_copy = |id, check: &Check| {
+            *check.kind == *Probe::Maintenance.kind()
+                || Probe::is_kind(&check.kind)
+                    && check.definition.is_none()
+                    && (is_written_back || was_removed(id))
         };
         checks
             .iter()
-            .find(|(id, check)| is_copy(check) && self.check(id).is_none() && **id != *NODE_UNREACHABLE)
+            .find(|(id, check)| is_copy(id, check) && self.check(id).is_none() && **id != *NODE_UNREACHABLE)
             .map(|(id, _)| id)
     }
 

@@ -114,13 +114,40 @@ fn an_outdated_entry_does_not_restore_a_removed_check() {
     for (removal, id) in [
         ("service/maintenance/db?enable=false", "_service_maintenance:db"),
         ("check/deregister/probed", "probed"),
+        ("check/deregister/service:db:1", "service:db:1"),
     ] {
         let agent = agent_with_db();
         let entry = db(agent.http);
         put(agent.http, &format!("/v1/agent/{removal}"), &Value::Null);
-        let response = agent.put(REGISTER, &registration(&entry));
-        assert_eq!((response.status, response.text().contains(id)), (500, true), "{}", response.text());
-        assert_eq!(agent.get("/v1/agent/checks").get(id), None);
+        let mut partial = entry.clone();
+        partial["Checks"].as_array_mut().unwrap().retain(|it| it["CheckID"] == id);
+        let alone = json!([{"Check": {"Verb": "set", "Check": partial["Checks"][0]}}]);
+        for (path, body) in [
+            (REGISTER, registration(&entry)),
+            (REGISTER, registration(&partial)),
+            ("/v1/txn", transaction(&entry)),
+            ("/v1/txn", alone),
+        ] {
+            let response = agent.put(path, &body);
+            let text = response.text().replace('\\', "");
+            assert!(
+                text.contains(&format!("check \"{id}\" is no longer run by its agent")),
+                "{body}: {text}"
+            );
+            assert_eq!(response.status, if path == REGISTER { 500 } else { 409 });
+            assert_eq!(agent.get("/v1/agent/checks").get(id), None);
+        }
+    }
+}
+
+#[test]
+fn a_client_can_register_its_own_check_again_after_removing_it() {
+    let agent = agent_with_db();
+    for kind in ["", "kubernetes-readiness", "kubernetes-readiness", ""] {
+        let check = json!({"CheckID": "ready", "Name": "ready", "Type": kind, "Status": "passing"});
+        put(agent.http, REGISTER, &json!({"Node": "alpha", "SkipNodeUpdate": true, "Check": check}));
+        assert_eq!(agent.get("/v1/agent/checks")["ready"]["Status"], "passing");
+        put(agent.http, "/v1/catalog/deregister", &json!({"Node": "alpha", "CheckID": "ready"}));
     }
 }
 
