@@ -48,7 +48,15 @@ pub(super) struct Counts {
     pub(super) flaps: usize,
     /// Lookups that failed, and stretches in which a client has no samples.
     pub(super) failed: usize,
-    pub(super) exempt: BTreeMap<Exemption, usize>,
+    pub(super) exempt: BTreeMap<Exemption, Share>,
+}
+
+/// The lookups that were made while an exemption applied.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Share {
+    pub(super) lookups: usize,
+    /// Those that failed, or had a dead or a missing instance.
+    pub(super) wrong: usize,
 }
 
 impl Counts {
@@ -86,8 +94,13 @@ pub(super) fn table(systems: &[(String, Vec<Counts>)]) -> String {
     let exemptions: BTreeSet<&Exemption> =
         systems.iter().flat_map(|(_, runs)| runs).flat_map(|it| it.exempt.keys()).collect();
     for exemption in exemptions {
-        let count = |counts: &Counts| counts.exempt.get(exemption).copied().unwrap_or_default();
-        rows.push(row(&format!("Exempt: {}", exemption.description()), &count, true));
+        let cell = |(_, runs): &(String, Vec<Counts>)| {
+            let shares = runs.iter().filter_map(|it| it.exempt.get(exemption));
+            let (wrong, lookups) = shares.fold((0, 0), |sum, it| (sum.0 + it.wrong, sum.1 + it.lookups));
+            format!(" {wrong} of {lookups} ({}%) |", (100 * wrong + lookups / 2) / lookups.max(1))
+        };
+        let cells: String = systems.iter().map(cell).collect();
+        rows.push(format!("| Wrong or failed while {} |{cells}\n", exemption.description()));
     }
     rows.concat()
 }

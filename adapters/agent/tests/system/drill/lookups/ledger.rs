@@ -40,9 +40,21 @@ pub(super) enum Expect {
     Withheld,
     /// It may be missing, but an offered address must lead to it. Without an exemption, its usual address does not.
     Optional(Option<Exemption>),
-    Anything(Exemption),
+    /// Any answer is excused. The flag is whether an agent that knew everything would offer the instance.
+    Anything(Exemption, bool),
     /// The host is not running.
     Nothing,
+}
+
+impl Expect {
+    /// The exemption, and what would be expected without it.
+    const fn exemption(self) -> Option<(Exemption, Expect)> {
+        match self {
+            Expect::Optional(Some(it)) | Expect::Anything(it, true) => Some((it, Expect::Offered)),
+            Expect::Anything(it, false) => Some((it, Expect::Withheld)),
+            _ => None,
+        }
+    }
 }
 
 /// Whether the agent of a host must answer.
@@ -100,7 +112,10 @@ enum Mark {
     Failed,
     Gap,
     Overdue,
+    /// The lookup was made while this exemption applied.
     Exempt(Exemption),
+    /// The answer is wrong or the lookup has failed, but an exemption excuses that.
+    Excused,
 }
 
 /// The errors of one kind that have the same cause.
@@ -205,6 +220,11 @@ impl Findings {
         group.due = group.due.max(period.due);
     }
 
+    fn mark_exempt(&mut self, index: usize, exemption: Exemption, is_wrong: bool) {
+        self.marks.insert((index, Mark::Exempt(exemption)));
+        self.marks.extend(is_wrong.then_some((index, Mark::Excused)));
+    }
+
     fn check_duty(&mut self, client: Client, samples: &Samples, period: &Period<Duty>, end: Duration) {
         if period.expect == Duty::Off {
             return;
@@ -214,8 +234,9 @@ impl Findings {
             self.counts.lookups += 1;
             times.extend(Some(sample.received).filter(|it| *it > period.due));
             match period.expect {
-                _ if sample.offered.is_some() || sample.sent < period.due => {}
-                Duty::Exempt(exemption) => _ = self.marks.insert((index, Mark::Exempt(exemption))),
+                _ if sample.sent < period.due => {}
+                Duty::Exempt(exemption) => self.mark_exempt(index, exemption, sample.offered.is_none()),
+                _ if sample.offered.is_some() => {}
                 _ => {
                     self.marks.insert((index, Mark::Failed));
                     self.note(Mark::Failed, client, None, period, sample.received);
@@ -268,22 +289,20 @@ impl Findings {
         // `last` is whether the previous answer was right, and whether it had the instance.
         let (mut last, mut reversals, mut right_since) = (None, 0_u32, None);
         for (index, sample) in between(samples, period.begin, end) {
-            let Some(offer) = offer_in(sample) else { continue };
+            let (offer, is_due) = (offer_in(sample), sample.sent >= period.due);
             // The drill's next action may have broken the connection.
-            if offer == Some(false) && sample.checked >= end && period.expect != Expect::Withheld {
+            if offer == Some(Some(false)) && sample.checked >= end && period.expect != Expect::Withheld {
                 continue;
             }
-            let (mistake, is_due) = (mistake(period.expect, offer), sample.sent >= period.due);
+            if let Some((exemption, ideal)) = period.expect.exemption().filter(|_| is_due) {
+                self.mark_exempt(index, exemption, offer.is_none_or(|it| mistake(ideal, it).is_some()));
+            }
+            let Some(offer) = offer else { continue };
+            let mistake = mistake(period.expect, offer);
             if let Some(mark) = mistake.filter(|_| is_due) {
                 self.marks.insert((index, mark));
                 self.marks.extend((sample.sent > period.due + OVERDUE).then_some((index, Mark::Overdue)));
                 self.note(mark, client, Some(port), period, sample.received);
-            }
-            match (period.expect, offer) {
-                (Expect::Anything(exemption), _) | (Expect::Optional(Some(exemption)), None) => {
-                    self.marks.insert((index, Mark::Exempt(exemption)));
-                }
-                _ => {}
             }
             let flaps = match (period.expect, last) {
                 (Expect::Offered | Expect::Withheld, Some((true, _))) => {
@@ -314,16 +333,23 @@ impl Findings {
     }
 
     fn count_marks(&mut self) {
-        let counts = &mut self.counts;
-        for (_, mark) in std::mem::take(&mut self.marks) {
-            *match mark {
-                Mark::Dead => &mut counts.dead,
-                Mark::Missing => &mut counts.missing,
-                Mark::Flap => &mut counts.flaps,
-                Mark::Failed | Mark::Gap => &mut counts.failed,
-                Mark::Overdue => &mut counts.overdue,
-                Mark::Exempt(exemption) => counts.exempt.entry(exemption).or_default(),
-            } += 1;
+        let (counts, marks) = (&mut self.counts, std::mem::take(&mut self.marks));
+        for &(index, mark) in &marks {
+            match mark {
+                Mark::Dead => counts.dead += 1,
+                Mark::Missing => counts.missing += 1,
+                Mark::Flap => counts.flaps += 1,
+                Mark::Failed | Mark::Gap => counts.failed += 1,
+                Mark::Overdue => counts.overdue += 1,
+                Mark::Excused => {}
+                // Any mistake counts, or a system whose lookups fail altogether would look better.
+                Mark::Exempt(exemption) => {
+                    let mistakes = [Mark::Dead, Mark::Missing, Mark::Failed, Mark::Excused];
+                    let share = counts.exempt.entry(exemption).or_default();
+                    share.lookups += 1;
+                    share.wrong += usize::from(mistakes.into_iter().any(|it| marks.contains(&(index, it))));
+                }
+            }
         }
     }
 }

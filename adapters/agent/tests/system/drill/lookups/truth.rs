@@ -338,19 +338,20 @@ impl Truth {
         let is_local = at == instance.owner;
         // A host that is cut off keeps offering its own instances.
         let link = if is_local { owner.link_if_connected() } else { owner.link() };
+        let works = state.is_healthy && link > Link::Isolated && !owner.is_unreachable();
         match (reader.link(), reader.unsynced) {
             (Link::Down, _) => return Expect::Nothing,
             _ if is_local => {}
-            (_, Some(exemption)) => return Expect::Anything(exemption),
+            (_, Some(exemption)) => return Expect::Anything(exemption, works),
             (Link::Isolated, _) => return Expect::Withheld,
-            (Link::NoPath, _) => return Expect::Anything(Exemption::ReaderWithoutPath),
+            (Link::NoPath, _) => return Expect::Anything(Exemption::ReaderWithoutPath, works),
             _ => {}
         }
         if !state.is_healthy || link <= Link::Isolated {
             // Through a tunnel without UDP, a host can answer probes while its changes do not pass.
             let is_stuck = link == Link::NoPath && owner.has(Fault::Tunnel) && state.due > owner.lost_at;
             return if is_stuck && !is_local {
-                Expect::Anything(Exemption::OwnerWithoutPath)
+                Expect::Anything(Exemption::OwnerWithoutPath, works)
             } else {
                 Expect::Withheld
             };

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::consistency::sandbox::Cut;
+use crate::drill::lookups::counts::Share;
 use crate::drill::lookups::fault::{Binding, Fault, Firewall};
 use crate::drill::lookups::truth::{DEADLINE, Truth};
 
@@ -113,11 +114,21 @@ fn only_what_a_fault_explains_is_exempt() {
     check(&events, &[("50+ 10-", [0, 0, 0, 0]), ("35+ 2- 13+ 10-", [0, 0, 1, 0]), ("60+", [7, 0, 0, 0])]);
     let counts = count(&events, "25+ 35-");
     assert!(!counts.has_errors());
-    assert_eq!(counts.exempt, BTreeMap::from([(Exemption::GossipBlocked, 25)]));
+    assert_eq!(counts.exempt, BTreeMap::from([(Exemption::GossipBlocked, Share { lookups: 20, wrong: 20 })]));
 
     let restart = [(20, Begin(0, Fault::Restart)), (20, End(0, Fault::Restart))];
     check(&restart, &[("20+ 20!", [0, 0, 0, 10])]);
     check(&[(10, Begin(0, Fault::NoTcp(Cut::Sent))), restart[0], restart[1]], &[("20+ 20!", [0, 0, 0, 0])]);
+}
+
+#[test]
+fn exempt_lookups_count_as_wrong_only_if_they_fail_or_mislead() {
+    let events =
+        [(10, Begin(0, Fault::NoUdp(Cut::All))), (10, Begin(0, Fault::NoTcp(Cut::All))), (30, Health(false))];
+    for (samples, wrong) in [("33+ 17-", 0), ("20+ 30-", 10), ("50+", 17), ("20+ 5! 8+ 17-", 5)] {
+        let exempt = count(&events, samples).exempt;
+        assert_eq!(exempt[&Exemption::ReaderWithoutPath], Share { lookups: 37, wrong }, "{samples}");
+    }
 }
 
 #[test]
