@@ -465,11 +465,10 @@ impl Table {
         Some((owner, tombstone?.stamp))
     }
 
-    /// Forgets tombstones whose time is over. `is_complete` says whether this table has been compared with a peer's
-    /// since it got those tombstones.
-    pub(crate) fn expire(&mut self, now: Time, is_complete: bool) {
+    /// Forgets tombstones whose time is over. This table must have been compared with a peer's since it got them.
+    pub(crate) fn expire(&mut self, now: Time, keeps_stamps: bool) {
         while self.expiring.first().is_some_and(|(until, _)| *until <= now) {
-            if let Some((owner, stamp)) = self.drop_oldest_tombstone().filter(|_| is_complete) {
+            if let Some((owner, stamp)) = self.drop_oldest_tombstone().filter(|_| keeps_stamps) {
                 self.expired.insert(owner, stamp);
             }
         }

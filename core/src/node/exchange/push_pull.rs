@@ -122,9 +122,10 @@ impl Node {
         // With a registry, it matters whether the state lists this node, and how many members it has in all.
         let me = self.registry.as_ref().map(|_| &*members.local.name);
         let relevant = sent.relevant_members(view, self.swim.suspects().chain(me));
+        let lists_me = relevant.iter().any(|it| Some(it.name()) == me && it.state != State::Forgotten);
         if me.is_some()
             && is_established(&self.cx, members)
-            && relevant.iter().any(|it| members.get(it.name()).is_none())
+            && (!lists_me || relevant.iter().any(|it| members.get(it.name()).is_none()))
         {
             return false;
         }
@@ -267,7 +268,7 @@ impl Node {
             swim.merge_nodes(cx, cluster, peer, nodes(), verifies_unknown);
         }
         if is_periodic {
-            swim.on_periodic_response(cx, &cluster.members, nodes(), was_catching_up);
+            swim.on_periodic_response(cx, &cluster.members, id, nodes(), was_catching_up);
         }
         self.deliver_notices();
         shorten_first_attempt(&mut self.cx, &self.cluster.members);

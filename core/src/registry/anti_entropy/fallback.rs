@@ -31,12 +31,19 @@ const SYMBOLS: usize = 64;
 const RETRIES: u8 = 4;
 /// Number of sessions with which a member without UDP passes on a change.
 const PUSHES: u8 = 4;
+/// Number of peers that such a member tries, one per gap, until one has received its refutation.
+const REFUTATION_ATTEMPTS: u8 = 8;
 /// Such a member looks for changes after this many gaps.
 const POLL_GAPS: u32 = 3;
 
 /// Minimum time between two sessions: 250 ms in the LAN profile.
 pub(in crate::registry) fn gap(cx: &Context) -> Duration {
     (cx.config.gossip.interval * 5 / 4).max(Duration::from_millis(100))
+}
+
+/// A session that has been silent for this long may be closed to make room for another.
+pub(super) fn silence_max(cx: &Context) -> Duration {
+    gap(cx) * SESSIONS_MAX as u32
 }
 
 /// Whether a probe has put UDP in doubt since it last worked reliably.
@@ -60,8 +67,8 @@ pub(in crate::registry) struct Fallback {
     pushed: u64,
     last_push_pull: Time,
     last_owner_poll: Time,
-    /// This node has refuted an accusation, but its gossip may not arrive.
-    has_refuted: bool,
+    /// Number of push/pulls that may still try to carry this node's refutation, because its gossip may not arrive.
+    refutation_attempts: u8,
     /// Since when this node may have missed changes, without a complete comparison.
     pub(super) behind_since: Option<Time>,
     /// The first failure of UDP since it last worked reliably, and since the last complete comparison.
@@ -92,9 +99,16 @@ impl Fallback {
 
     pub(super) fn on_refuted(&mut self, cx: &mut Context, members: &Members, transport: &Transport) {
         // UDP may be blocked without any probe having shown that yet.
-        self.has_refuted = true;
+        self.refutation_attempts = REFUTATION_ATTEMPTS;
         if is_udp_blocked(members, transport) {
             self.schedule(cx, 1);
+        }
+    }
+
+    pub(super) const fn on_push_pull_answered(&mut self) {
+        // Before the first attempt, this may be the very response that has brought the accusation.
+        if self.refutation_attempts < REFUTATION_ATTEMPTS {
+            self.refutation_attempts = 0;
         }
     }
 
@@ -124,12 +138,17 @@ impl Fallback {
         swim: &Swim,
     ) {
         let since = cx.now.since(self.last_push_pull);
+        if !is_udp_blocked(members, transport) {
+            self.refutation_attempts = 0;
+        }
         let is_due = transport.is_tcp_only(cx) && since >= swim.tcp_only_push_pull_interval(cx, members)
-            || since >= gap(cx)
-                && core::mem::take(&mut self.has_refuted)
-                && is_udp_blocked(members, transport);
+            || since >= gap(cx) && self.refutation_attempts > 0;
         if is_due && cx.config.push_pull.interval.is_some() {
             self.last_push_pull = cx.now;
+            self.refutation_attempts = self.refutation_attempts.saturating_sub(1);
+            if self.refutation_attempts > 0 {
+                cx.timers.set_unless_earlier(Key::Fallback, cx.now + gap(cx));
+            }
             start_push_pull(cx, members, transport);
         }
     }
@@ -253,7 +272,7 @@ impl Registry {
                 |(id, began): (&StreamId, &Time)| Some((sync.sessions.get(id)?.last_frame.max(*began), *id));
             let quietest = fallback.sessions.iter().filter_map(activity).min();
             // If all are making progress, another session would only slow them down.
-            let is_silent = |(at, _): &(Time, StreamId)| cx.now.since(*at) >= gap(cx) * SESSIONS_MAX as u32;
+            let is_silent = |(at, _): &(Time, StreamId)| cx.now.since(*at) >= silence_max(cx);
             let Some((_, id)) = quietest.filter(is_silent) else { return };
             sync.sessions.remove(&id);
             transport.drop_stream(cx, id);

@@ -7,4 +7,5 @@ pub(crate) mod frames;
 pub(crate) mod handover;
 pub(crate) mod reachability;
 pub(crate) mod receipt;
+mod stuck;
 pub(crate) mod sync;

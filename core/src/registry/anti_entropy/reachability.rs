@@ -120,6 +120,7 @@ impl Registry {
 
     pub(crate) fn on_push_pull_answered(&mut self, cx: &mut Context) {
         self.reachability.retries = 0;
+        self.fallback.on_push_pull_answered();
         self.on_called(cx);
     }
 

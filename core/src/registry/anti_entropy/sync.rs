@@ -32,8 +32,6 @@ use crate::transport::packets::new_nonce;
 use crate::transport::streams::Purpose;
 use crate::wire::frame;
 
-/// Maximum concurrent sessions that peers have opened; more are refused.
-const ACCEPTED_MAX: usize = 8;
 /// Maximum duration of a session, in stream time-outs.
 const SESSION_TIMEOUT_FACTOR: u32 = 60;
 /// Delay before a session that has become necessary; jitter adds up to as much again.
@@ -143,6 +141,7 @@ impl Registry {
             // An equal digest proves nothing if the node has joined itself, or has only met other newcomers.
             self.sync.compared |= self.table.records().len() > self.own.len() && !self.sync.is_catching_up();
         } else if digest.len() == DIGEST {
+            self.prefer_responsive_peer(cx, transport, peer);
             self.sync_with(cx, members, transport, peer);
         } else if !self.sync.compared {
             // If other members have a registry, sync with one of them.
@@ -306,11 +305,13 @@ impl Registry {
         if let Ok(Frame::Write(updates)) = Frame::decode(message) {
             return self.on_remote_write(cx, &cluster.members, &mut cluster.transport, id, updates);
         }
-        let accepted = self.sync.sessions.keys().filter(|id| id.is_accepted()).count();
         let is_comparison = matches!(Frame::decode(message), Ok(Frame::Hello { .. }));
         // A leaving node must not confirm the handover of another one.
         let is_leaving = is_comparison && self.sync.handover.is_some();
-        if accepted >= ACCEPTED_MAX || cluster.members.local.is_name_in_doubt() || is_leaving {
+        if cluster.members.local.is_name_in_doubt()
+            || is_leaving
+            || !self.make_room_for_peer(cx, &mut cluster.transport)
+        {
             // The peer tries another member.
             return cluster.transport.drop_stream(cx, id);
         }

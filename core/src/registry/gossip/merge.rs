@@ -17,8 +17,10 @@ impl Registry {
     /// Merges an update that another member sent.
     pub(crate) fn merge(&mut self, cx: &mut Context, update: Update) -> MergeResult {
         let retention = cx.config.registry.tombstone_for;
-        let is_complete = self.fallback.caught_up_at.is_some_and(|at| cx.now.since(at) < retention);
-        self.table.expire(cx.now, is_complete && !bug!(cx, ForgetsDeletions));
+        // Only a table that is complete can tell deleted records from missed ones without their tombstones.
+        if self.fallback.caught_up_at.is_some_and(|at| cx.now.since(at) < retention) {
+            self.table.expire(cx.now, !bug!(cx, ForgetsDeletions));
+        }
         // A forged generation at the end of the range would make all later writes of that owner look old.
         if !cx.witness(&mut self.generations, LamportTime(update.stamp().generation)) {
             return MergeResult::Known;

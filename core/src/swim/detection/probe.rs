@@ -204,7 +204,7 @@ impl Swim {
         }
         // If every helper is silent too, this node's own UDP may be blocked. Its next targets may not accept TCP either.
         if expected > 1 && nacks == 0 && !probe.is_refused {
-            doubt_udp(cx, &mut cluster.transport, None);
+            self.on_helpers_silent(cx, cluster, target.addr);
         }
         let flag = probe.is_refused.then_some(Flag::Closed);
         self.probe_ended(cx, &mut cluster.transport, probe, ProbeResult::Failed { nacks, expected });

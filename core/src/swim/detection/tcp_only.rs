@@ -12,7 +12,9 @@ use crate::members::claim::Accusation;
 use crate::members::member::State;
 use crate::members::table::{Members, Name};
 use crate::swim::Swim;
+use crate::swim::joining::catch_up::Absence;
 use crate::transport::Transport;
+use crate::transport::streams::Purpose;
 
 /// Number of member records per probe interval that such a node fetches while it suspects nobody.
 const MEMBERS_PER_INTERVAL: usize = 64;
@@ -26,6 +28,23 @@ impl Swim {
         cx.config.probe.interval.saturating_mul(intervals as u32)
     }
 
+    /// Neither a probe's target nor any helper has responded, so this node's own UDP may be blocked.
+    pub(super) fn on_helpers_silent(&mut self, cx: &mut Context, cluster: &mut Cluster, target: SocketAddr) {
+        doubt_udp(cx, &mut cluster.transport, None);
+        if !cx.config.registry.enabled
+            || cx.config.push_pull.interval.is_none()
+            || !is_small(&cluster.members)
+        {
+            return;
+        }
+        // The helpers may also be gone, if this node was suspended without noticing.
+        self.on_absence(cx, &cluster.members, Absence::Suspected, "");
+        // No ping can tell the target that it is suspected, and other push/pulls take too long to reach a slow member.
+        if cluster.transport.has_spare_streams(cx) {
+            let _ = cluster.transport.dial(cx, target, Purpose::Sync);
+        }
+    }
+
     /// Counts it as a confirmation that such a peer has a suspect in this state.
     ///
     /// A mere suspicion may be an echo of this node's own. It counts once, which leaves about half of the longest timeout,
@@ -37,15 +56,19 @@ impl Swim {
         accusation: &Accusation<'_>,
         state: State,
     ) {
-        let is_small = cluster.members.known_len() <= 2 * MEMBERS_PER_INTERVAL;
         let is_current =
             cluster.members.known(accusation.node).is_some_and(|it| it.incarnation <= accusation.incarnation);
         let Some(suspicion) = self.suspicions.get_mut(accusation.node).filter(|_| is_current) else { return };
         suspicion.grace.on_peer_agrees();
-        if state == State::Dead || is_small && !suspicion.has_confirmation() {
+        if state == State::Dead || is_small(&cluster.members) && !suspicion.has_confirmation() {
             self.apply_suspect(cx, cluster, accusation);
         }
     }
+}
+
+/// Whether push/pulls are cheap enough to be frequent.
+fn is_small(members: &Members) -> bool {
+    members.known_len() <= 2 * MEMBERS_PER_INTERVAL
 }
 
 /// Has the registry fall back to TCP until UDP works reliably. `peer` has answered over TCP.

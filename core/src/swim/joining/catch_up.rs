@@ -13,6 +13,7 @@ use crate::cluster::Cluster;
 use crate::collections::trie::Record as _;
 use crate::context::Context;
 use crate::context::timers::Key;
+use crate::interface::input::StreamId;
 use crate::members::member::{Member, State};
 use crate::members::table::{Members, Name};
 use crate::swim::Swim;
@@ -34,7 +35,7 @@ const PAUSE_PROBES: u32 = 10;
 /// Why a node thinks that it has missed changes to the member list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::swim) enum Absence {
-    /// A peer suspects it.
+    /// A peer suspects it, or none of its helpers has responded.
     Suspected,
     /// A peer has declared it dead, or its own clock shows a pause that long.
     Failed,
@@ -48,6 +49,8 @@ pub(in crate::swim) struct CatchUp {
     peer: Option<Name>,
     attempts: u8,
     is_long: bool,
+    /// The stream of the first attempt. An earlier stream may lead to a peer that was away too.
+    first_stream: Option<StreamId>,
 }
 
 impl Swim {
@@ -73,7 +76,12 @@ impl Swim {
             members.known(peer).filter(|it| it.state == State::Alive && *it.name() != *members.local.name);
         let all = self.verifications.get_or_insert_default();
         let is_long = is_long || all.catch_up.as_ref().is_some_and(|it| it.is_long);
-        all.catch_up = Some(CatchUp { peer: peer.map(|it| it.identity.name.clone()), attempts: 0, is_long });
+        all.catch_up = Some(CatchUp {
+            peer: peer.map(|it| it.identity.name.clone()),
+            attempts: 0,
+            is_long,
+            first_stream: None,
+        });
         cx.timers.set(Key::CatchUp, cx.now);
     }
 
@@ -117,6 +125,7 @@ impl Swim {
             return;
         };
         cx.timers.set(Key::CatchUp, cx.now + cx.config.probe.timeout);
+        catch_up.first_stream.get_or_insert(StreamId::dialled(transport.streams.next));
         match catch_up.peer.take().and_then(|name| members.known(&name)) {
             // If the stream table is full, the next attempt makes up for it.
             Some(peer) => _ = transport.dial(cx, peer.addr(), Purpose::Sync),
@@ -142,12 +151,15 @@ impl Swim {
         &mut self,
         cx: &mut Context,
         members: &Members,
+        stream: StreamId,
         nodes: impl Iterator<Item = PushNode<'a>> + Clone,
         was_catching_up: bool,
     ) {
         if was_catching_up {
-            self.verifications.iter_mut().for_each(|it| it.catch_up = None);
-            cx.timers.cancel(&Key::CatchUp);
+            let is_answered = |it: &mut CatchUp| it.first_stream.is_some_and(|first| first <= stream);
+            if self.verifications.as_mut().and_then(|it| it.catch_up.take_if(is_answered)).is_some() {
+                cx.timers.cancel(&Key::CatchUp);
+            }
         } else if cx.config.registry.enabled
             && is_established(cx, members)
             && nodes.clone().all(|it| *it.name != *members.local.name)
