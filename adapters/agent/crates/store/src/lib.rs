@@ -289,7 +289,7 @@ impl StoreBackend {
         }
     }
 
-    /// Closes the store. Its local files can be reopened when this returns.
+    /// Closes the store. Its local files can be reopened when this returns, unless the disk hangs.
     pub async fn close(&self) {
         match self {
             StoreBackend::Local(it) => it.close().await,

@@ -42,6 +42,8 @@ const PAUSE: Duration = Duration::from_secs(1);
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The same for a large request, such as a restore.
 const LARGE_COMMIT_TIMEOUT: Duration = Duration::from_secs(600);
+/// Time for the last write when the store closes. It is longer only if the disk hangs.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub struct Local {
     shared: Arc<Shared>,
@@ -206,8 +208,8 @@ impl Local {
         if let Some(writer) = writer {
             self.shared.lock().pending.close();
             self.shared.work.notify_one();
-            // The log is closed even if the task panicked.
-            let _ = writer.await;
+            // The log is closed even if the task panicked. No client has been told that an unfinished write succeeded.
+            let _ = tokio::time::timeout(CLOSE_TIMEOUT, writer).await;
         }
     }
 }

@@ -1,7 +1,9 @@
 use std::sync::mpsc;
 
+use tidings_agent_runtime::log::Level;
 use tidings_core::store::{Condition, Operation};
 use tokio::sync::oneshot;
+use tokio::time::timeout;
 
 use super::*;
 
@@ -44,4 +46,21 @@ async fn only_writes_wait_for_a_large_write() {
     let (deleted, written, expiry) = tokio::join!(large, put("new"), meanwhile);
     assert!(deleted.is_ok() && written.is_ok());
     assert_eq!((keys(), local.read(Store::next_expiry)), (vec!["new".into()], expiry));
+}
+
+#[test]
+fn a_hung_disk_does_not_keep_the_store_from_closing() {
+    let runtime = tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).enable_time().build();
+    runtime.unwrap().block_on(async {
+        let dir = tempfile::tempdir().unwrap();
+        let lock = Flock::lock(tempfile::tempfile().unwrap(), nix::fcntl::FlockArg::LockExclusive).unwrap();
+        let local = Local::open(dir.path(), Arc::new(lock), Log::new(Level::Err, None)).unwrap();
+        // Writes to the disk wait for the only blocking thread.
+        let (_release, released) = mpsc::channel::<()>();
+        tokio::task::spawn_blocking(move || released.recv());
+        let session = Session::new(SessionId::from_bytes([1; 16]));
+        let write = local.write(false, |store, now, _| ((), store.create_session(now, session).ok()));
+        assert!(timeout(Duration::from_millis(100), write).await.is_err());
+        assert!(timeout(Duration::from_secs(60), local.close()).await.is_ok());
+    });
 }
