@@ -32,7 +32,7 @@ use super::anti_entropy::receipt::Receipt;
 use super::interner::Interner;
 use super::record::{Record, Update};
 use super::sketch::{Decoder, Difference, Sketch, SketchError};
-use super::table::{FULL_KEY, Table};
+use super::table::{FULL_KEY, SHARED_KEY, Table};
 use crate::interface::error::{Malformed, Refusal};
 use crate::interface::time::Time;
 use crate::wire::message::malformed;
@@ -109,6 +109,8 @@ enum Role {
     Accepter { decoder: Option<Decoder>, lacking: MissingRecords },
     /// Dialled to fetch some records.
     Fetcher,
+    /// Dialled to deliver one update.
+    Pusher(Update),
 }
 
 /// What the dialling side lacks.
@@ -193,6 +195,16 @@ impl SyncSession {
         SyncSession { opening: Some(Frame::Fetch(&keys).encode()), ..session }
     }
 
+    /// The dialling side of a session that delivers one update in small messages. It claims to have no records, so that the
+    /// peer asks for all of them.
+    pub(crate) fn push(update: Update) -> Self {
+        let hello = Frame::Hello { key: SHARED_KEY, records: 0, symbols: &[] }.encode();
+        SyncSession {
+            opening: Some(hello),
+            ..Self::new(Role::Pusher(update), Phase::Comparing, Baseline::default())
+        }
+    }
+
     /// The side that was dialled.
     pub(crate) fn accept() -> Self {
         let role = Role::Accepter { decoder: None, lacking: MissingRecords::These(Vec::new()) };
@@ -224,6 +236,8 @@ impl SyncSession {
     pub(crate) fn is_over(&self) -> bool {
         match self.phase {
             Phase::Over | Phase::Sending { last: true } => true,
+            // This side has requested records, and none has arrived.
+            Phase::Receiving { last: false } if matches!(self.role, Role::Accepter { .. }) => false,
             // The other side closes when it has nothing to send.
             Phase::Receiving { .. } => !self.halfway && !matches!(self.role, Role::Fetcher),
             Phase::Comparing | Phase::ReadyToSend | Phase::Sending { last: false } => false,
@@ -310,6 +324,11 @@ impl SyncSession {
             }
             (Frame::NeedAll, Role::Dialler { .. }) => {
                 self.send(Outgoing::new(self.baseline.clone(), table.deletions()), false);
+                Ok(())
+            }
+            (Frame::NeedAll, Role::Pusher(update)) => {
+                let outgoing = Outgoing::new(Baseline::default(), [update.clone()]);
+                self.send(outgoing, true);
                 Ok(())
             }
             (Frame::Hello { key, records, symbols }, Role::Accepter { decoder: None, .. }) => {
@@ -435,7 +454,9 @@ impl SyncSession {
                 let lacking = select(&self.baseline, digests).filter(holds);
                 (Outgoing::new(Baseline::default(), lacking.chain(replies).collect::<Vec<_>>()), false)
             }
-            Role::Dialler { .. } | Role::Fetcher => (Outgoing::new(Baseline::default(), replies), true),
+            Role::Dialler { .. } | Role::Fetcher | Role::Pusher(_) => {
+                (Outgoing::new(Baseline::default(), replies), true)
+            }
         };
         let awaited = core::mem::take(&mut self.awaited);
         if awaited || outgoing.peek().is_some() {

@@ -57,6 +57,11 @@ impl Stall {
         if self.stalled { Some(now) } else { Some(self.resumed_at).filter(|at| *at != Time::MAX) }
     }
 
+    /// Whether this node has stalled within the last stream timeout, and so will probably stall again.
+    pub(crate) fn is_recent(&self, cx: &Context) -> bool {
+        self.last_stalled(cx.now).is_some_and(|at| cx.now.since(at) < cx.config.stream.timeout)
+    }
+
     pub(crate) const fn on_ack(&mut self, seq: u32) {
         self.last_ack = seq;
     }

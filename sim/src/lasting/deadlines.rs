@@ -15,7 +15,7 @@ use super::SETTLING;
 use super::clients::{LARGE, PROBE_INTERVAL};
 use super::setup::{REACHABILITY_DEADLINE, Setup};
 use super::truth::{Change, Ledger, Received};
-use crate::faults::LastingFault::{self, UnlimitedLeak};
+use crate::faults::LastingFault::{self, ShortRetention, UnlimitedLeak};
 use crate::net::HostId;
 use crate::rider::Rider;
 use crate::watch::Violation;
@@ -64,6 +64,10 @@ impl Truth {
         }
         let settling = if self.change == Change::Unreachable { Duration::ZERO } else { SETTLING };
         let start = self.since.max(joined).max(setup.onset + settling);
+        // Members that have reaped an owner have forgotten its deletions, so it has to repeat them after a host resumes.
+        let may_be_reaped = setup.includes(ShortRetention) && setup.has(owner, &LastingFault::SUSPENSIONS);
+        let is_forgotten = may_be_reaped && self.change == Change::Deregistration;
+        let start = if is_forgotten { start.max(setup.last_resumption(now)) } else { start };
         let (invariant, deadline, event) = rule(self.change);
         // No deadline ends before the hosts have had time to recover from a fault that has ended.
         let reachable = setup.unreachable_until(owner).filter(|end| *end <= now && self.port.is_some());

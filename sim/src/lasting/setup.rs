@@ -138,11 +138,12 @@ impl Setup {
         (self.can_dial(host, self.hub) || self.can_dial(self.hub, host)) && !self.has(host, &[Tunnel])
     }
 
-    /// When peers can get a response from the host's advertised address again, by either protocol. `None` if they always
-    /// can. Otherwise they cannot from the onset.
+    /// When the packets of peers arrive at the host's advertised address again, by either protocol. `None` if they
+    /// always do. Otherwise they do not from the onset.
     pub(super) fn unreachable_until(&self, host: HostId) -> Option<Time> {
         let has_no_tcp = self.has(host, &NO_TCP_IN) || self.has(self.hub, &[NoTcp, NoTcpOut]);
-        if self.has(host, &NO_UDP) && has_no_tcp {
+        let has_no_udp = self.has(host, &[NoUdp, NoUdpIn]) || self.has(self.hub, &[NoUdp, NoUdpOut]);
+        if has_no_udp && has_no_tcp {
             return Some(Time::MAX);
         }
         self.faults_of(host).filter(|it| LastingFault::UNREACHABLE.contains(&it.kind)).map(|it| it.end).max()
@@ -150,6 +151,12 @@ impl Setup {
 
     pub(super) fn is_unreachable(&self, host: HostId, now: Time) -> bool {
         now >= self.onset && self.unreachable_until(host).is_some_and(|end| now < end)
+    }
+
+    /// Whether no probe of the host gets a response, even if it arrives.
+    pub(super) fn is_mute(&self, host: HostId, now: Time) -> bool {
+        self.is_unreachable(host, now)
+            || now >= self.onset && self.has(host, &NO_UDP) && self.has(host, &NO_TCP_IN)
     }
 
     /// Since when an unreachable host has been able to find that out: the onset, or its return from an absence.
@@ -169,6 +176,11 @@ impl Setup {
 
     pub(super) fn first_suspension(&self) -> Option<Time> {
         self.faults.iter().filter(|it| LastingFault::SUSPENSIONS.contains(&it.kind)).map(|it| it.start).min()
+    }
+
+    pub(super) fn last_resumption(&self, now: Time) -> Time {
+        let suspensions = self.faults.iter().filter(|it| LastingFault::SUSPENSIONS.contains(&it.kind));
+        suspensions.map(|it| it.end).filter(|end| *end <= now).max().unwrap_or(Time::ZERO)
     }
 
     /// Whether applications on the host use their member now.

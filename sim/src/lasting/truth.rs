@@ -113,7 +113,7 @@ impl Ledger {
             Some(_) => Some(Change::Crash),
             None if world.host(owner).node().is_none() => Some(Change::Crash),
             None if setup.has_path(owner) => None,
-            None if is_unreachable => Some(Change::Crash),
+            None if setup.is_mute(owner, now) => Some(Change::Crash),
             None => return None,
         };
         let hangs = now >= setup.onset && setup.has(owner, &[HungProbes]);

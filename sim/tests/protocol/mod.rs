@@ -15,6 +15,7 @@ mod doctor;
 mod duplicates;
 mod events;
 mod fail;
+mod fault_pairs;
 mod first_join;
 mod former_members;
 mod full_catalog;

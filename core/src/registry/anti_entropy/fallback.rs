@@ -6,6 +6,7 @@
 use alloc::collections::{BTreeMap, VecDeque};
 use core::time::Duration;
 
+use crate::cluster::Cluster;
 use crate::context::Context;
 use crate::context::timers::Key;
 use crate::interface::input::StreamId;
@@ -67,6 +68,8 @@ pub(in crate::registry) struct Fallback {
     pushed: u64,
     last_push_pull: Time,
     last_owner_poll: Time,
+    /// The number of datagrams that this node had received when it last looked, and when that number last grew.
+    datagrams: (u64, Time),
     /// Number of push/pulls that may still try to carry this node's refutation, because its gossip may not arrive.
     refutation_attempts: u8,
     /// Since when this node may have missed changes, without a complete comparison.
@@ -130,27 +133,40 @@ impl Fallback {
     }
 
     /// Joins and failures change lookups too, and only a push/pull carries them over TCP.
+    ///
+    /// Returns whether that push/pull must carry a new incarnation. A slow node fails many probes over TCP. If it gets no
+    /// datagrams either, its round trips take longer than a suspicion, so it has to refute in advance.
     fn push_pull_if_due(
         &mut self,
         cx: &mut Context,
         members: &Members,
         transport: &mut Transport,
         swim: &Swim,
-    ) {
+    ) -> bool {
+        if self.datagrams.0 != cx.metrics.datagrams_in {
+            self.datagrams = (cx.metrics.datagrams_in, cx.now);
+        }
+        let is_too_slow = is_udp_blocked(members, transport)
+            && transport.stall.is_recent(cx)
+            && cx.now.since(self.datagrams.1) >= cx.config.probe.interval;
         let since = cx.now.since(self.last_push_pull);
         if !is_udp_blocked(members, transport) {
             self.refutation_attempts = 0;
         }
-        let is_due = transport.is_tcp_only(cx) && since >= swim.tcp_only_push_pull_interval(cx, members)
-            || since >= gap(cx) && self.refutation_attempts > 0;
-        if is_due && cx.config.push_pull.interval.is_some() {
-            self.last_push_pull = cx.now;
-            self.refutation_attempts = self.refutation_attempts.saturating_sub(1);
-            if self.refutation_attempts > 0 {
-                cx.timers.set_unless_earlier(Key::Fallback, cx.now + gap(cx));
-            }
-            start_push_pull(cx, members, transport);
+        let is_polling = transport.is_tcp_only(cx) || is_too_slow;
+        // A refutation must be in time even if one peer does not respond.
+        let interval = swim.tcp_only_push_pull_interval(cx, members) / if is_too_slow { 2 } else { 1 };
+        let is_due = is_polling && since >= interval || since >= gap(cx) && self.refutation_attempts > 0;
+        if !is_due || cx.config.push_pull.interval.is_none() {
+            return false;
         }
+        self.last_push_pull = cx.now;
+        self.refutation_attempts = self.refutation_attempts.saturating_sub(1);
+        if self.refutation_attempts > 0 {
+            cx.timers.set_unless_earlier(Key::Fallback, cx.now + gap(cx));
+        }
+        start_push_pull(cx, members, transport);
+        is_too_slow
     }
 }
 
@@ -207,13 +223,8 @@ impl Registry {
         }
     }
 
-    pub(crate) fn on_fallback_due(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        transport: &mut Transport,
-        swim: &Swim,
-    ) {
+    pub(crate) fn on_fallback_due(&mut self, cx: &mut Context, cluster: &mut Cluster, swim: &mut Swim) {
+        let Cluster { members, transport, .. } = cluster;
         if members.local.is_leaving() || members.local.is_name_in_doubt() {
             return;
         }
@@ -223,13 +234,18 @@ impl Registry {
             self.plan_polls(cx);
         }
         let fallback = &mut self.fallback;
-        fallback.push_pull_if_due(cx, members, transport, swim);
+        let must_refute = fallback.push_pull_if_due(cx, members, transport, swim);
         if fallback.random > 0 || !fallback.peers.is_empty() {
             (fallback.random, fallback.last_dial) = (fallback.random.saturating_sub(1), cx.now);
             fallback.schedule(cx, 1);
             self.dial_fallback(cx, members, transport);
         } else if is_blocked {
             fallback.schedule(cx, POLL_GAPS);
+        }
+        if must_refute {
+            // This node will hear of no accusation that it has refuted in advance.
+            self.reachability.on_refuted(cx);
+            swim.raise_incarnation(cx, cluster);
         }
     }
 
@@ -279,11 +295,7 @@ impl Registry {
         }
         let Ok(id) = transport.dial(cx, peer.addr(), Purpose::Registry) else { return };
         // On a node that keeps stalling, every round trip costs a pause.
-        let has_stalled = transport
-            .stall
-            .last_stalled(cx.now)
-            .is_some_and(|at| cx.now.since(at) < cx.config.stream.timeout);
-        let symbols = if has_stalled { SYMBOLS_CACHED } else { SYMBOLS };
+        let symbols = if transport.stall.is_recent(cx) { SYMBOLS_CACHED } else { SYMBOLS };
         sync.sessions.insert(id, SyncSession::compare_eagerly(table, SHARED_KEY, symbols));
         fallback.sessions.insert(id, cx.now);
         fallback.latest = Some((id, peer.identity.name.clone()));

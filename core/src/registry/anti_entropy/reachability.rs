@@ -18,6 +18,9 @@ use crate::members::table::Members;
 use crate::registry::check::{Check, Health};
 use crate::registry::record::{Body, Key, Kind, Update};
 use crate::registry::state::Registry;
+use crate::registry::sync_session::SyncSession;
+use crate::transport::Transport;
+use crate::transport::streams::Purpose;
 
 /// The ID of the critical node check of an unreachable member.
 pub(in crate::registry) const NODE_UNREACHABLE: &str = "_node_unreachable";
@@ -30,6 +33,8 @@ const UNREACHABLE_PROBES: u32 = 8;
 const CUT_OFF_PROBES: u32 = 5;
 /// Beyond this many members, a full state is too large to exchange in every probe interval.
 const SMALL_CLUSTER: usize = 128;
+/// The check is pushed to a peer if no comparison has carried it for this many probe intervals.
+const PUSH_PROBES: u32 = 4;
 /// Further peers to try in a round. A closed port ends a suspicion within a second, which leaves no time for another round.
 const RETRIES: u8 = 3;
 
@@ -58,6 +63,8 @@ pub(in crate::registry) struct Reachability {
     is_address_lost: bool,
     /// The address in the published check, if there is one.
     published: Option<SocketAddr>,
+    /// When that check was written, or last pushed to a peer.
+    sent_at: Time,
 }
 
 impl Reachability {
@@ -73,6 +80,7 @@ impl Reachability {
             is_unreachable: false,
             is_address_lost: false,
             published: None,
+            sent_at: now,
         }
     }
 
@@ -167,6 +175,28 @@ impl Registry {
         Some(if is_new_round && state.accused_at.is_some() { CallOut::Refute } else { CallOut::PushPull })
     }
 
+    /// Sends the check on its own if comparisons hang. Behind a tunnel that drops large packets, the refutations of this node
+    /// still pass, so its instances would stay in lookups for good.
+    pub(crate) fn push_reachability_check(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        transport: &mut Transport,
+    ) {
+        let sent_at = self.reachability.sent_at;
+        if cx.now.since(sent_at) < probes(cx, PUSH_PROBES) || self.fallback.caught_up_at > Some(sent_at) {
+            return;
+        }
+        let Some(check) = self.table.get(&self.own.key(Kind::Check, NODE_UNREACHABLE)) else { return };
+        if let Some(peer) =
+            members.random_marked(&mut cx.rng, 1, |it| *it.name() != *members.local.name).pop()
+            && let Ok(id) = transport.dial(cx, peer.addr(), Purpose::Registry)
+        {
+            self.reachability.sent_at = cx.now;
+            self.sync.sessions.insert(id, SyncSession::push(Update::Put(check.clone())));
+        }
+    }
+
     /// Keeps the check of an earlier run until something arrives, because a restart rarely fixes an address.
     pub(in crate::registry) fn keep_earlier_reachability_check(
         &mut self,
@@ -210,6 +240,7 @@ impl Registry {
             Some(failing) => {
                 (status, output) = (failing.status, failing.output.clone());
                 own.write(cx, table, key, Body::Check(failing.into()));
+                reachability.sent_at = cx.now;
             }
             None => own.erase(cx, table, key),
         }

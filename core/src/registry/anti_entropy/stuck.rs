@@ -5,6 +5,8 @@
 use core::net::SocketAddr;
 
 use super::fallback::silence_max;
+use super::frames::Frame;
+use super::sync::send;
 use crate::context::Context;
 use crate::interface::input::StreamId;
 use crate::registry::state::Registry;
@@ -29,6 +31,8 @@ impl Registry {
             .map(|(id, it)| (it.last_frame, *id))
             .min();
         let Some((_, id)) = quietest else { return false };
+        // Otherwise, the peer would take the end of the stream for the end of the comparison.
+        send(cx, transport, id, &Frame::Busy.encode(), false);
         self.abandon_session(cx, transport, id);
         true
     }

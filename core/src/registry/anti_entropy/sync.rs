@@ -381,7 +381,10 @@ impl Registry {
         transport: &mut Transport,
         id: StreamId,
     ) {
-        let complete = self.sync.sessions.get(&id).is_some_and(SyncSession::is_over);
+        // A peer also closes the stream after waiting in vain for this node's records.
+        let is_timely = |it: &SyncSession| cx.now.since(it.last_frame) < cx.config.stream.timeout / 2;
+        let complete =
+            self.sync.sessions.get(&id).is_some_and(|it| it.is_over() && (id.is_accepted() || is_timely(it)));
         if complete || id.is_accepted() {
             transport.drop_stream(cx, id);
             self.remote_write_ended(cx, id, "the stream was closed");

@@ -12,6 +12,7 @@ use crate::context::Context;
 use crate::context::timers::Key as Timer;
 use crate::interface::time::Time;
 use crate::registry::anti_entropy::fallback::{PEERS_MAX, gap};
+use crate::registry::check::Health;
 use crate::registry::record::{Key, Kind, Record, Stamp, Update};
 use crate::registry::service::Text;
 use crate::registry::state::Registry;
@@ -105,6 +106,20 @@ impl Registry {
             self.catch_up_with(cx, holder);
         }
         outdated.into_iter().for_each(|(key, stamp)| self.withdraw_outdated(cx, cluster, key, stamp));
+    }
+
+    /// Handles the deletion of a critical check. If this node has missed the version of the instance that went with the
+    /// failure, its copy would pass again, although the instance may have been deregistered with the check.
+    pub(super) fn drop_instance_older_than_failure(&mut self, cx: &mut Context, deleted: &Record) {
+        let is_outdated = |held: &Record| {
+            held.stamp() < deleted.stamp() && held.stamp().health().is_some_and(|it| it != Health::Critical)
+        };
+        if deleted.check().is_some_and(|it| it.status == Health::Critical)
+            && let Some(key) = deleted.subject().filter(|it| it.kind == Kind::Service)
+            && self.table.get(&key).is_some_and(is_outdated)
+        {
+            self.merge(cx, Update::Delete(key, deleted.stamp()));
+        }
     }
 
     /// Deletes the versions of an instance before `stamp`, on all members. This node cannot pass on the notice of that

@@ -263,8 +263,11 @@ impl Registry {
             }
             _ => {}
         }
-        if let MergeResult::Applied(_) = merged {
+        if let MergeResult::Applied(old) = &merged {
             self.awaited.on_applied(cx.now, update);
+            if let (Update::Delete(..), Some(old)) = (update, old) {
+                self.drop_instance_older_than_failure(cx, old);
+            }
         }
         self.fetches.arrived(update.key(), update.stamp());
         merged

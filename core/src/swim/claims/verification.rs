@@ -242,7 +242,10 @@ fn send_round(cx: &mut Context, cluster: &mut Cluster, name: &Name, it: &mut Ver
     }
     // After a mass failure, these connections must leave room for the streams of other layers.
     if !it.has_dialed && transport.has_spare_streams(cx) && cx.config.probe.stream_fallback {
-        let until = cx.now + gap(cx) * u32::from(it.rounds - it.round + 1);
+        // The rounds of a node that keeps stalling take longer, and so does its connection.
+        let remaining = gap(cx) * u32::from(it.rounds - it.round + 1);
+        let until = cx.now
+            + if transport.stall.is_recent(cx) { remaining.max(cx.config.stream.timeout) } else { remaining };
         let purpose = Purpose::Ping { seq, node: name.as_ref().into() };
         it.has_dialed = transport.dial_until(cx, it.addr, purpose, until).is_ok();
     }

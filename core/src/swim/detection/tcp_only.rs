@@ -45,22 +45,21 @@ impl Swim {
         }
     }
 
-    /// Counts it as a confirmation that such a peer has a suspect in this state.
+    /// Counts it as a confirmation that such a peer lists a suspect as suspect or dead.
     ///
-    /// A mere suspicion may be an echo of this node's own. It counts once, which leaves about half of the longest timeout,
-    /// and only in a cluster that is small enough for a refutation to get around in that time.
+    /// That may be an echo of this node's own suspicion, or come from a peer that reaches nobody. It counts once, which leaves
+    /// about half of the longest timeout, and only in a cluster that is small enough for a refutation to get around in that time.
     pub(in crate::swim) fn confirm_from_state(
         &mut self,
         cx: &mut Context,
         cluster: &mut Cluster,
         accusation: &Accusation<'_>,
-        state: State,
     ) {
         let is_current =
             cluster.members.known(accusation.node).is_some_and(|it| it.incarnation <= accusation.incarnation);
         let Some(suspicion) = self.suspicions.get_mut(accusation.node).filter(|_| is_current) else { return };
         suspicion.grace.on_peer_agrees();
-        if state == State::Dead || is_small(&cluster.members) && !suspicion.has_confirmation() {
+        if is_small(&cluster.members) && !suspicion.has_confirmation() {
             self.apply_suspect(cx, cluster, accusation);
         }
     }

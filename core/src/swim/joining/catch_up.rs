@@ -51,6 +51,7 @@ pub(in crate::swim) struct CatchUp {
     is_long: bool,
     /// The stream of the first attempt. An earlier stream may lead to a peer that was away too.
     first_stream: Option<StreamId>,
+    has_response: bool,
 }
 
 impl Swim {
@@ -81,6 +82,7 @@ impl Swim {
             attempts: 0,
             is_long,
             first_stream: None,
+            has_response: false,
         });
         cx.timers.set(Key::CatchUp, cx.now);
     }
@@ -132,7 +134,8 @@ impl Swim {
             None => start_push_pull(cx, members, transport),
         }
         catch_up.attempts += 1;
-        if catch_up.is_long && catch_up.attempts == ATTEMPTS_BEFORE_PINGS + 1 && members.len() <= PINGED_MAX {
+        let is_blocked = !catch_up.has_response && catch_up.attempts == ATTEMPTS_BEFORE_PINGS + 1;
+        if catch_up.is_long && is_blocked && members.len() <= PINGED_MAX {
             all.has_contact = false;
             live_peers(members).iter().for_each(|member| self.verify_departure(cx, member, None));
         }
@@ -142,6 +145,22 @@ impl Swim {
     pub(super) fn on_push_pull_failed(&self, cx: &mut Context) {
         if self.is_catching_up() {
             cx.timers.set_unless_earlier(Key::CatchUp, cx.now + cx.config.probe.timeout / 10);
+        }
+    }
+
+    /// Ends the catch-up, unless it needs a second opinion: hosts are often suspended and resumed together.
+    fn on_catch_up_response(&mut self, cx: &mut Context, stream: StreamId) {
+        let Some(all) = self.verifications.as_mut() else { return };
+        let Some(catch_up) =
+            all.catch_up.as_mut().filter(|it| it.first_stream.is_some_and(|first| first <= stream))
+        else {
+            return;
+        };
+        if catch_up.is_long && !core::mem::replace(&mut catch_up.has_response, true) {
+            cx.timers.set(Key::CatchUp, cx.now);
+        } else {
+            all.catch_up = None;
+            cx.timers.cancel(&Key::CatchUp);
         }
     }
 
@@ -156,10 +175,7 @@ impl Swim {
         was_catching_up: bool,
     ) {
         if was_catching_up {
-            let is_answered = |it: &mut CatchUp| it.first_stream.is_some_and(|first| first <= stream);
-            if self.verifications.as_mut().and_then(|it| it.catch_up.take_if(is_answered)).is_some() {
-                cx.timers.cancel(&Key::CatchUp);
-            }
+            self.on_catch_up_response(cx, stream);
         } else if cx.config.registry.enabled
             && is_established(cx, members)
             && nodes.clone().all(|it| *it.name != *members.local.name)

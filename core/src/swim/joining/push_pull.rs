@@ -105,7 +105,6 @@ impl Swim {
                             cx,
                             cluster,
                             &Accusation::new(node.name, from, node.incarnation),
-                            node.state,
                         );
                     }
                 }
