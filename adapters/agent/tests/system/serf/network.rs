@@ -2,6 +2,7 @@
 //! another; rules of nftables drop packets there.
 
 use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use serde_json::Value;
 use tidings_test_support::process::Process;
@@ -37,7 +38,9 @@ impl Network {
         if !is_here("ip", "-Version", "iproute2") || !is_here("nft", "--version", "nftables") {
             return None;
         }
-        let network = Network { prefix: format!("{test}{}", std::process::id()), agents: Vec::new() };
+        static BUILT: AtomicUsize = AtomicUsize::new(0);
+        let prefix = format!("{test}{}-{}", std::process::id(), BUILT.fetch_add(1, Ordering::Relaxed));
+        let network = Network { prefix, agents: Vec::new() };
         let bridge = network.space("bridge");
         let mut steps = vec![
             format!("netns add {bridge}"),
