@@ -134,7 +134,7 @@ fn an_outdated_entry_does_not_restore_a_removed_check() {
                 text.contains(&format!("check \"{id}\" is no longer run by its agent")),
                 "{body}: {text}"
             );
-            assert_eq!(response.status, if path == REGISTER { 500 } else { 409 });
+            assert_eq!(response.status, 500);
             assert_eq!(agent.get("/v1/agent/checks").get(id), None);
         }
     }
