@@ -2,6 +2,8 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use tidings_tokio::AddressSelector;
+
 use super::{Template, Up, host_addresses, split_addresses};
 use crate::dns::DNS_PORT;
 use crate::listeners::{HTTP_PORT, HTTPS_PORT};
@@ -17,9 +19,14 @@ pub struct AddressTemplate {
 }
 
 impl AddressTemplate {
+    pub fn selector(&self) -> AddressSelector {
+        let template = self.clone();
+        AddressSelector::new(move |current, interface| template.select(current, interface))
+    }
+
     /// What the template selects now, among the addresses of one interface or of all. The IP version of `current` is
     /// kept, because peers and firewall rules may cover only that one.
-    pub fn select(&self, current: IpAddr, interface: Option<&str>) -> Vec<IpAddr> {
+    fn select(&self, current: IpAddr, interface: Option<&str>) -> Vec<IpAddr> {
         let interface = self.interface.as_deref().or(interface);
         let up = if interface.is_some() { Up::ByFlag } else { Up::WithCarrier };
         let (Ok(template), Ok(mut all)) = (Template::parse(&self.text), host_addresses(up)) else {

@@ -15,7 +15,7 @@ use tidings_agent_runtime::util::socket::Listener;
 use tidings_core::Time;
 use tidings_core::registry::command::RegistryCommand;
 use tidings_core::registry::node::NodeInfo;
-use tidings_tokio::{AddressFollower, AddressSelector, Error, Handle, Options};
+use tidings_tokio::{AddressFollower, Error, Handle, Options};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
@@ -26,17 +26,13 @@ use super::parts::Parts;
 /// The keys whose addresses a reload can change too.
 const RELOADABLE: [&str; 3] = ["http_addr", "https_addr", "dns_addr"];
 
-fn selector(template: &AddressTemplate) -> AddressSelector {
-    let template = template.clone();
-    AddressSelector::new(move |current, interface| template.select(current, interface))
-}
-
 /// Lets the node follow the origins of its addresses.
 pub(super) fn configure_node(config: &AgentConfig, options: &mut Options) {
     let origins = &config.registry.origins;
     options.interface.clone_from(&origins.interface);
-    options.bind_selector = origins.template("bind", config.bind).map(selector);
-    options.advertise_selector = origins.template("advertise", config.core.advertise).map(selector);
+    options.bind_selector = origins.template("bind", config.bind).map(AddressTemplate::selector);
+    options.advertise_selector =
+        origins.template("advertise", config.core.advertise).map(AddressTemplate::selector);
 }
 
 /// An address that came from a template.
@@ -52,7 +48,7 @@ struct Followed {
 impl Followed {
     fn new(origins: &AddressOrigins, key: &'static str, addr: SocketAddr) -> Option<Followed> {
         let template = origins.template(key, addr)?.clone();
-        let follower = AddressFollower::new(addr.ip(), selector(&template));
+        let follower = AddressFollower::new(addr.ip(), template.selector());
         Some(Followed { key, addr, template, follower, failed: None })
     }
 }

@@ -12,7 +12,7 @@ use tidings_agent_runtime::util::mutex::lock;
 use tidings_core::federation::{GATEWAY_SERVICE, GatewayPolicy, Routes, strangers};
 use tidings_core::registry::command::RegistryCommand;
 use tidings_core::{Config, Event, JoinFailure, MemberEventKind, SeedsTried, Status, Time};
-use tidings_tokio::{AddressSelector, Handle, MemberRequest, Notice, Options, SpawnError};
+use tidings_tokio::{Handle, MemberRequest, Notice, Options, SpawnError};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
@@ -42,11 +42,6 @@ struct Logged {
     strangers: Vec<String>,
 }
 
-fn selector(template: &AddressTemplate) -> AddressSelector {
-    let template = template.clone();
-    AddressSelector::new(move |current, interface| template.select(current, interface))
-}
-
 impl Gateway {
     /// Opens the port. The node contacts no other before [`run`](Self::run). Also returns the requests of other
     /// gateways.
@@ -63,8 +58,8 @@ impl Gateway {
         let (sender, requests) = mpsc::channel(REQUESTS_MAX);
         let mut options = Options::default();
         options.bind = Some(config.bind);
-        options.bind_selector = config.bind_template.as_ref().map(selector);
-        options.advertise_selector = config.advertise_template.as_ref().map(selector);
+        options.bind_selector = config.bind_template.as_ref().map(AddressTemplate::selector);
+        options.advertise_selector = config.advertise_template.as_ref().map(AddressTemplate::selector);
         options.requests = Some(sender);
         options.custom_lookup.clone_from(&lan_options.custom_lookup);
         let node = tidings_tokio::spawn(config.core(lan, datacenter), options)?;
