@@ -459,7 +459,7 @@ impl Node {
             }
             Key::RepeatLeave => serf.repeat_leave_intent(cx, cluster, swim),
             Key::Batch => registry.iter_mut().for_each(|it| it.send_batches(cx, cluster)),
-            Key::Fallback => registry.iter_mut().for_each(|it| it.on_fallback_due(cx, cluster, swim)),
+            Key::Fallback => self.fall_back_to_tcp(),
             Key::OverdueRecords => registry.iter_mut().for_each(|it| it.on_records_overdue(cx, cluster)),
             Key::ExpectedBatch => registry.iter_mut().for_each(|it| it.on_batch_overdue(cx, cluster)),
             Key::Handover => registry

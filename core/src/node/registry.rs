@@ -101,6 +101,17 @@ impl Node {
         self.registry.as_ref().is_none_or(|registry| registry.is_synced())
     }
 
+    /// Keeps this node's catalog and member list current while gossip fails.
+    pub(super) fn fall_back_to_tcp(&mut self) {
+        let Node { cx, cluster, swim, registry, .. } = self;
+        if registry
+            .as_mut()
+            .is_some_and(|it| it.on_fallback_due(cx, &cluster.members, &mut cluster.transport, swim))
+        {
+            swim.raise_incarnation(cx, cluster);
+        }
+    }
+
     /// Keeps this node a member while nothing reaches it.
     pub(super) fn call_out(&mut self) {
         let Node { cx, cluster, swim, registry, .. } = self;

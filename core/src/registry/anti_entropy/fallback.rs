@@ -6,7 +6,6 @@
 use alloc::collections::{BTreeMap, VecDeque};
 use core::time::Duration;
 
-use crate::cluster::Cluster;
 use crate::context::Context;
 use crate::context::timers::Key;
 use crate::interface::input::StreamId;
@@ -223,10 +222,16 @@ impl Registry {
         }
     }
 
-    pub(crate) fn on_fallback_due(&mut self, cx: &mut Context, cluster: &mut Cluster, swim: &mut Swim) {
-        let Cluster { members, transport, .. } = cluster;
+    /// Returns whether this node must raise its incarnation, for a push/pull that it has just started.
+    pub(crate) fn on_fallback_due(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        transport: &mut Transport,
+        swim: &Swim,
+    ) -> bool {
         if members.local.is_leaving() || members.local.is_name_in_doubt() {
-            return;
+            return false;
         }
         self.retry_unanswered_session(cx, members, transport);
         let is_blocked = is_udp_blocked(members, transport);
@@ -245,8 +250,8 @@ impl Registry {
         if must_refute {
             // This node will hear of no accusation that it has refuted in advance.
             self.reachability.on_refuted(cx);
-            swim.raise_incarnation(cx, cluster);
         }
+        must_refute
     }
 
     fn retry_unanswered_session(&mut self, cx: &mut Context, members: &Members, transport: &mut Transport) {
