@@ -49,7 +49,13 @@ impl LocalRecords {
         for (id, check) in checks {
             let key = self.key(Kind::Check, &id);
             let record = if self.check(&id).is_some_and(|known| matches!(known.spec.probe, Probe::Ttl(_))) {
-                self.report(cx, table, &id, check.status, &check.output)?;
+                // An unchanged copy says nothing about the service, so it must not renew the TTL.
+                let is_copy = |old: &Check| {
+                    (&old.kind, old.status, &old.output) == (&check.kind, check.status, &check.output)
+                };
+                if !table.get(&key).and_then(Record::check).is_some_and(is_copy) {
+                    self.report(cx, table, &id, check.status, &check.output)?;
+                }
                 table.get(&key).and_then(Record::check).cloned()
             } else {
                 self.replace_check(cx, table, fixed_check(&id, &check), check.output);

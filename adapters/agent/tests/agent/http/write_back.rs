@@ -141,6 +141,20 @@ fn an_outdated_entry_does_not_restore_a_removed_check() {
 }
 
 #[test]
+fn writing_an_entry_back_does_not_renew_its_ttl() {
+    let agent = Agent::start(&json!({}), &[]);
+    for path in [REGISTER, "/v1/txn"] {
+        let check = json!({"TTL": "2s", "Status": "passing"});
+        put(agent.http, "/v1/agent/service/register", &json!({"Name": "db", "Check": check}));
+        until("the TTL has expired", || {
+            let entry = db(agent.http);
+            put(agent.http, path, &if path == REGISTER { registration(&entry) } else { transaction(&entry) });
+            entry["Checks"].as_array().unwrap().iter().any(|it| it["Status"] == "critical")
+        });
+    }
+}
+
+#[test]
 fn a_client_can_register_its_own_check_again_after_removing_it() {
     let agent = agent_with_db();
     for kind in ["", "kubernetes-readiness", "kubernetes-readiness", ""] {
