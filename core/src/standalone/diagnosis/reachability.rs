@@ -233,7 +233,10 @@ fn streams(analysis: &mut Analysis<'_>) {
     note_directions(analysis, ProblemKind::Tcp, failed, |direction| match direction {
         Direction::To(KnownMember { addr, .. }) => (
             "TCP connections to this member fail, but UDP works.".to_owned(),
-            format!("Allow inbound TCP to {addr}. Gossip uses the same port for UDP and TCP."),
+            format!(
+                "Allow inbound TCP to {addr}. Gossip uses the same port for UDP and TCP. Also check the ports of \
+                 this host's services, which lookups still offer."
+            ),
         ),
         Direction::From(member) => (
             "TCP connections from this member to the others fail, but UDP works.".to_owned(),
