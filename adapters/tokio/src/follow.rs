@@ -3,6 +3,9 @@
 //! An address moves after the host has lost it, and moves back when the host has the first one again. Between two DHCP
 //! leases, a rule such as "the first private address" selects whatever is left, so a new address on the same interface is
 //! preferred to all others. An address that the host already had, such as a floating one, is only a fallback.
+//!
+//! The address may also be wrong from the start, if the agent started before its network. A node that no member can reach
+//! therefore tries the addresses that have appeared since.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -18,6 +21,9 @@ use crate::os;
 
 /// Time for an interface to get its next address, before another interface is used.
 const LEASE_GAP: Duration = Duration::from_secs(5);
+/// Time for members to reach an address, before another one is tried. It doubles with each further attempt.
+const TRIAL: Duration = Duration::from_secs(8);
+const TRIAL_MAX: Duration = Duration::from_secs(300);
 
 type Select = dyn Fn(IpAddr, Option<&str>) -> Vec<IpAddr> + Send + Sync + RefUnwindSafe;
 
@@ -67,6 +73,12 @@ pub struct AddressFollower {
     /// The host's other addresses when it last had `home_address`.
     others: Vec<IpAddr>,
     lost_at: Option<Time>,
+    /// The host's other addresses at the start. The rule has decided against them.
+    passed_over: Vec<IpAddr>,
+    /// The addresses that were given up because no member reached them, oldest first.
+    tried: Vec<IpAddr>,
+    /// While no member can reach the address: when to try another one, and the length of this trial.
+    trial: Option<(Time, Duration)>,
 }
 
 impl AddressFollower {
@@ -77,7 +89,18 @@ impl AddressFollower {
     pub fn new(ip: IpAddr, selector: AddressSelector) -> AddressFollower {
         let all = if_addrs::get_if_addrs().unwrap_or_default();
         let (home, others) = (interface_of(&all, ip), addresses_except(&all, ip));
-        AddressFollower { selector, home, first: ip, home_address: ip, others, lost_at: None }
+        let passed_over = others.clone();
+        AddressFollower {
+            selector,
+            home,
+            first: ip,
+            home_address: ip,
+            others,
+            lost_at: None,
+            passed_over,
+            tried: Vec::new(),
+            trial: None,
+        }
     }
 
     /// The address to use instead of `current`, if it should change. It is none of those that are `taken`.
@@ -104,14 +127,7 @@ impl AddressFollower {
         if interface_of(&all, self.home_address).is_some() && !taken.contains(&self.home_address) {
             return Some(self.home_address);
         }
-        let select = |interface: Option<&str>| {
-            let mut found = (self.selector.0)(current, interface);
-            // A host assigns itself a link-local address when DHCP fails.
-            found.retain(|ip| {
-                !taken.contains(ip) && ip.is_loopback() == current.is_loopback() && !is_link_local(ip)
-            });
-            found.into_iter()
-        };
+        let select = |interface| self.select(current, interface).filter(|ip| !taken.contains(ip));
         let home = Some(self.home.as_deref()?);
         // While the current address works on this interface, a further one may be a floating address that has just arrived.
         let considered = if interface == self.home { 1 } else { usize::MAX };
@@ -121,12 +137,44 @@ impl AddressFollower {
         if !is_lost || now.since(lost_at) < LEASE_GAP {
             return None;
         }
-        let leads_to_other_hosts = |ip: &IpAddr| {
-            Some(*ip) == default_route_source()
-                || all.iter().any(|it| it.ip() == *ip && !os::is_bridge_or_down(it))
-        };
-        select(home).next().or_else(|| select(None).find(leads_to_other_hosts))
+        select(home).next().or_else(|| select(None).find(|ip| leads_to_other_hosts(&all, *ip)))
     }
+
+    /// The address to try instead of `current`, once no member has reached that one for a while. The candidates take turns,
+    /// so the node also returns to an address that was only blocked for a time.
+    pub(crate) fn alternative(&mut self, now: Time, current: IpAddr, is_unreachable: bool) -> Option<IpAddr> {
+        self.trial = is_unreachable.then(|| self.trial.unwrap_or((now + TRIAL, TRIAL)));
+        let (_, length) = self.trial.filter(|(end, _)| *end <= now)?;
+        let all = if_addrs::get_if_addrs().ok()?;
+        let mut candidates: Vec<IpAddr> =
+            all.iter().flat_map(|it| self.select(current, Some(device(it))).next()).collect();
+        let is_new = |ip: &IpAddr| !self.passed_over.contains(ip) && leads_to_other_hosts(&all, *ip);
+        candidates.retain(|ip| *ip != current && (self.tried.contains(ip) || is_new(ip)));
+        // Addresses that were never tried come first, and then the one that was tried longest ago.
+        let next = candidates.into_iter().min_by_key(|ip| self.tried.iter().position(|it| it == ip))?;
+        self.tried.retain(|ip| *ip != current && interface_of(&all, *ip).is_some());
+        self.tried.push(current);
+        let length = TRIAL_MAX.min(2 * length);
+        self.trial = Some((now + length, length));
+        Some(next)
+    }
+
+    /// Takes the [alternative](Self::alternative) as the first address, so that the node does not return to the old one.
+    pub(crate) fn settle_at(&mut self, ip: IpAddr) {
+        let all = if_addrs::get_if_addrs().unwrap_or_default();
+        (self.home, self.others) = (interface_of(&all, ip), addresses_except(&all, ip));
+        (self.first, self.home_address) = (ip, ip);
+    }
+
+    fn select(&self, current: IpAddr, interface: Option<&str>) -> impl Iterator<Item = IpAddr> + use<> {
+        // A host assigns itself a link-local address when DHCP fails.
+        let is_usable = move |ip: &IpAddr| ip.is_loopback() == current.is_loopback() && !is_link_local(ip);
+        (self.selector.0)(current, interface).into_iter().filter(is_usable)
+    }
+}
+
+fn leads_to_other_hosts(all: &[Interface], ip: IpAddr) -> bool {
+    Some(ip) == default_route_source() || all.iter().any(|it| it.ip() == ip && !os::is_bridge_or_down(it))
 }
 
 fn addresses_except(all: &[Interface], ip: IpAddr) -> Vec<IpAddr> {

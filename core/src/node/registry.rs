@@ -101,6 +101,13 @@ impl Node {
         self.registry.as_ref().is_none_or(|registry| registry.is_synced())
     }
 
+    /// Whether this node publishes the check `_node_unreachable`, so that its driver should try another address.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_unreachable(&self) -> bool {
+        self.registry.as_ref().is_some_and(|registry| registry.fails_reachability_check())
+    }
+
     /// Keeps this node's catalog and member list current while gossip fails.
     pub(super) fn fall_back_to_tcp(&mut self) {
         let Node { cx, cluster, swim, registry, .. } = self;

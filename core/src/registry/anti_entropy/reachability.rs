@@ -123,7 +123,14 @@ impl Registry {
     }
 
     pub(crate) const fn on_network(&mut self, network: &HostNetwork) {
-        self.reachability.is_address_lost = network.lost.is_some();
+        let state = &mut self.reachability;
+        // The next address may be on a network that no member uses, so the check stays until one of them gets through.
+        state.is_unreachable |= state.is_address_lost;
+        state.is_address_lost = network.lost.is_some();
+    }
+
+    pub(crate) const fn fails_reachability_check(&self) -> bool {
+        self.reachability.published.is_some()
     }
 
     pub(crate) fn on_push_pull_answered(&mut self, cx: &mut Context) {

@@ -1,8 +1,11 @@
 //! Agents that advertise an address at which nobody can reach them.
 
+use std::fs;
+use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use crate::serf::addresses::{JOIN, ip_addr, run, start, wait_for_output};
+use crate::serf::addresses::{JOIN, add_interface, ip_addr, run, start, wait_for_output};
+use crate::serf::harness::wait_until;
 use crate::serf::network::Network;
 use crate::serf::templates::{CURL, DIG, build, register, wait_until_offered_at};
 
@@ -43,4 +46,52 @@ fn a_host_without_its_address_does_not_offer_it_to_local_clients() {
     assert_withdrawn(&network, "b", "10.77.0.2");
     ip_addr(&network, "b", "add 10.77.0.2/24");
     wait_for_output(&network, "b", &format!("{DIG} @127.0.0.1 web.service.consul"), "10.77.0.2\n");
+}
+
+#[test]
+fn an_agent_that_starts_before_its_lease_moves_to_it() {
+    for flags in [&[][..], &["-bind={{ GetPrivateIP }}"]] {
+        let Some(network) = build("early") else { return };
+        let _a = start(&network, "a", &["-dns-addr=127.0.0.1"]);
+        add_interface(&network, "b", "eth1", "172.17.0.1/16");
+        ip_addr(&network, "b", "del 10.77.0.2/24");
+        let b =
+            start(&network, "b", &[&[JOIN, "-retry-interval=1s", "-http-addr=127.0.0.1"], flags].concat());
+        register(&network, "b", "127.0.0.1");
+        ip_addr(&network, "b", "add 10.77.0.2/24");
+        wait_until_offered_at(&network, "10.77.0.2");
+        sleep(Duration::from_secs(7));
+        assert_eq!(b.printed().matches("now advertising").count(), 1, "{}", b.printed());
+    }
+}
+
+#[test]
+fn a_fallback_address_is_withheld_and_gives_way_to_a_network_on_another_interface() {
+    let Some(network) = build("renamed") else { return };
+    let dir = tempfile::tempdir().unwrap();
+    let config = dir.path().join("b.json");
+    fs::write(&config, r#"{"reconnect_interval": "1s"}"#).unwrap();
+    let _a = start(&network, "a", &["-dns-addr=127.0.0.1"]);
+    add_interface(&network, "b", "eth1", "192.168.56.2/24");
+    run(&network, "b", "ip route add default via 10.77.0.1");
+    let b =
+        start(&network, "b", &[JOIN, "-http-addr=127.0.0.1", &format!("-config-file={}", config.display())]);
+    register(&network, "b", "127.0.0.1");
+    wait_until_offered_at(&network, "10.77.0.2");
+    ip_addr(&network, "b", "del 10.77.0.2/24");
+    b.wait_for("now advertising 192.168.56.2:7946", 1);
+    run(
+        &network,
+        "b",
+        "ip link set eth0 down; ip link set eth0 name ens5 up; ip addr add 10.77.0.22/24 dev ens5",
+    );
+    let mut first_offered = None;
+    wait_until("the new address", || {
+        let found = run(&network, "a", &format!("{DIG} @127.0.0.1 web.service.consul"));
+        // The member can arrive just before its check.
+        if found.contains("192.168.") {
+            assert!(first_offered.get_or_insert_with(Instant::now).elapsed() < Duration::from_secs(5));
+        }
+        if found == "10.77.0.22\n" { Ok(()) } else { Err(found) }
+    });
 }
