@@ -139,7 +139,7 @@ impl<R: Runtime> Driver<R> {
     /// Notifies the node if the address of its host has changed.
     fn follow_host(&mut self) {
         let Some(host) = &mut self.host else { return };
-        let change = host.check(self.now, self.node.is_unreachable(), |addr| {
+        let change = host.check(self.now, self.node.has_wrong_address(), |addr| {
             let bound = self.runtime.bind(addr)?;
             self.udp.replace_socket(bound.datagrams, bound.local);
             self.acceptor.replace_socket(bound.listener);

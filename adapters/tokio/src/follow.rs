@@ -4,8 +4,8 @@
 //! leases, a rule such as "the first private address" selects whatever is left, so a new address on the same interface is
 //! preferred to all others. An address that the host already had, such as a floating one, is only a fallback.
 //!
-//! The address may also be wrong from the start, if the agent started before its network. A node that no member can reach
-//! therefore tries the addresses that have appeared since.
+//! The address may also be wrong from the start, if the agent started before its network. If no member has ever
+//! reached it, the node tries the addresses that have appeared since.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -23,7 +23,7 @@ use crate::os;
 const LEASE_GAP: Duration = Duration::from_secs(5);
 /// Time for members to reach an address, before another one is tried. It doubles with each further attempt.
 const TRIAL: Duration = Duration::from_secs(8);
-const TRIAL_MAX: Duration = Duration::from_secs(300);
+const TRIAL_MAX: Duration = Duration::from_secs(60);
 
 type Select = dyn Fn(IpAddr, Option<&str>) -> Vec<IpAddr> + Send + Sync + RefUnwindSafe;
 
@@ -141,9 +141,9 @@ impl AddressFollower {
     }
 
     /// The address to try instead of `current`, once no member has reached that one for a while. The candidates take turns,
-    /// so the node also returns to an address that was only blocked for a time.
-    pub(crate) fn alternative(&mut self, now: Time, current: IpAddr, is_unreachable: bool) -> Option<IpAddr> {
-        self.trial = is_unreachable.then(|| self.trial.unwrap_or((now + TRIAL, TRIAL)));
+    /// because a firewall may have blocked the right one from the start.
+    pub(crate) fn alternative(&mut self, now: Time, current: IpAddr, is_wrong: bool) -> Option<IpAddr> {
+        self.trial = is_wrong.then(|| self.trial.unwrap_or((now + TRIAL, TRIAL)));
         let (_, length) = self.trial.filter(|(end, _)| *end <= now)?;
         let all = if_addrs::get_if_addrs().ok()?;
         let mut candidates: Vec<IpAddr> =

@@ -72,7 +72,7 @@ impl Host {
     pub(crate) fn check(
         &mut self,
         now: Time,
-        is_unreachable: bool,
+        is_wrong: bool,
         listen: impl FnOnce(SocketAddr) -> Result<(), SpawnError>,
     ) -> Option<Change> {
         if now < self.next_check {
@@ -94,7 +94,7 @@ impl Host {
         let is_lost = if_addrs::get_if_addrs().ok()?.iter().all(|it| it.ip() != ip);
         let successor = self.follower.as_mut().and_then(|it| it.successor(now, ip, &[]));
         // If the address is lost or about to move anyway, its trial has not begun.
-        let is_on_trial = is_unreachable && !is_lost && successor.is_none();
+        let is_on_trial = is_wrong && !is_lost && successor.is_none();
         let alternative = self.follower.as_mut().and_then(|it| it.alternative(now, ip, is_on_trial));
         if let Some(next) = successor.or(alternative)
             && self.move_to(next, listen).is_ok()

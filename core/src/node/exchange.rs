@@ -301,7 +301,7 @@ impl Node {
             let refusal = self.cluster.members.not_this_node(ping.node);
             return self.refuse_stream(id, StreamRefusal { refusal, reply: false });
         }
-        self.registry.iter_mut().for_each(|it| it.on_reached(self.cx.now));
+        self.registry.iter_mut().for_each(|it| it.on_reached(self.cx.now, self.cluster.members.local.addr));
         ping_back(&mut self.cx, &self.cluster.members, &mut self.cluster.transport, ping);
         self.swim.on_stream_ping(&mut self.cx, &mut self.cluster, ping.source.node);
         let (payload, mut message) =

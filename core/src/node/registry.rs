@@ -101,11 +101,11 @@ impl Node {
         self.registry.as_ref().is_none_or(|registry| registry.is_synced())
     }
 
-    /// Whether this node publishes the check `_node_unreachable`, so that its driver should try another address.
+    /// Whether this node is unreachable at an address that has never worked, so that its driver should try another one.
     #[doc(hidden)]
     #[must_use]
-    pub fn is_unreachable(&self) -> bool {
-        self.registry.as_ref().is_some_and(|registry| registry.fails_reachability_check())
+    pub fn has_wrong_address(&self) -> bool {
+        self.registry.as_ref().is_some_and(|registry| registry.has_wrong_address())
     }
 
     /// Keeps this node's catalog and member list current while gossip fails.

@@ -131,6 +131,10 @@ impl Swim {
         self.own_claim_received |= *claim.name == *members.local.name && claim.addr == members.local.addr;
     }
 
+    pub(crate) const fn has_own_claim_in_packet(&self) -> bool {
+        self.own_claim_received
+    }
+
     pub(crate) fn on_network(&mut self, network: HostNetwork) {
         self.diagnostic_probe.iter_mut().for_each(|it| it.network = network);
     }

@@ -48,7 +48,8 @@ impl Key {
 pub(in crate::registry) struct Reachability {
     /// When the last ping or ack arrived, or when this node started.
     reached_at: Time,
-    was_reached: bool,
+    /// The address that this node advertised then.
+    reached_addr: Option<SocketAddr>,
     /// When a peer last responded on a connection that this node opened.
     called_at: Time,
     /// The first of those responses during the current silence.
@@ -71,7 +72,7 @@ impl Reachability {
     pub(in crate::registry) const fn new(now: Time) -> Self {
         Reachability {
             reached_at: now,
-            was_reached: false,
+            reached_addr: None,
             called_at: now,
             calling_since: None,
             accused_at: None,
@@ -115,9 +116,9 @@ fn probes(cx: &Context, count: u32) -> Duration {
 
 impl Registry {
     /// A ping or an ack has arrived at this node's advertised address.
-    pub(crate) const fn on_reached(&mut self, now: Time) {
+    pub(crate) const fn on_reached(&mut self, now: Time, advertised: SocketAddr) {
         let state = &mut self.reachability;
-        (state.reached_at, state.was_reached) = (now, true);
+        (state.reached_at, state.reached_addr) = (now, Some(advertised));
         (state.calling_since, state.accused_at) = (None, None);
         (state.is_unreachable, state.is_address_lost) = (false, false);
     }
@@ -129,8 +130,10 @@ impl Registry {
         state.is_address_lost = network.lost.is_some();
     }
 
-    pub(crate) const fn fails_reachability_check(&self) -> bool {
-        self.reachability.published.is_some()
+    /// An address that has worked is not wrong, but blocked for now.
+    pub(crate) fn has_wrong_address(&self) -> bool {
+        let Reachability { published, reached_addr, .. } = self.reachability;
+        published.is_some() && published != reached_addr
     }
 
     pub(crate) fn on_push_pull_answered(&mut self, cx: &mut Context) {
@@ -211,7 +214,9 @@ impl Registry {
         received: &Update,
     ) {
         let state = &mut self.reachability;
-        if matches!(received, Update::Put(_)) && received.key().is_reachability_check() && !state.was_reached
+        if matches!(received, Update::Put(_))
+            && received.key().is_reachability_check()
+            && state.reached_addr.is_none()
         {
             state.is_unreachable = true;
             self.write_reachability_check(

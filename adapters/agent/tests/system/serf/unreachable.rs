@@ -95,3 +95,41 @@ fn a_fallback_address_is_withheld_and_gives_way_to_a_network_on_another_interfac
         if found == "10.77.0.22\n" { Ok(()) } else { Err(found) }
     });
 }
+
+const ADD_VPN: &str =
+    "ip link add tun0 up type veth peer name tun1; ip link set tun1 up; ip addr add 10.0.8.5/24 dev tun0";
+const BLOCK_GOSSIP: &str = "nft 'add table inet t; add chain inet t c { type filter hook input priority 0; }; \
+                            add rule inet t c iifname eth0 th dport 7946 drop'";
+const PASSING: &str = r#"Check "_node_unreachable" is now passing"#;
+
+#[test]
+fn an_address_that_has_worked_is_kept_while_a_firewall_blocks_it() {
+    let Some(network) = build("blocked") else { return };
+    let _a = start(&network, "a", &["-dns-addr=127.0.0.1"]);
+    let b = start(&network, "b", &[JOIN, "-http-addr=127.0.0.1"]);
+    register(&network, "b", "127.0.0.1");
+    wait_until_offered_at(&network, "10.77.0.2");
+    // By then, probes have been answered.
+    sleep(Duration::from_secs(3));
+    run(&network, "b", &format!("{ADD_VPN}; {BLOCK_GOSSIP}"));
+    b.wait_for(r#"Check "_node_unreachable" is now critical"#, 1);
+    sleep(Duration::from_secs(16));
+    run(&network, "b", "nft flush ruleset");
+    wait_until_offered_at(&network, "10.77.0.2");
+    assert!(!b.printed().contains("now advertising"), "{}", b.printed());
+}
+
+#[test]
+fn an_address_on_trial_is_withheld_until_a_member_reaches_it() {
+    let Some(network) = build("trial") else { return };
+    let _a = start(&network, "a", &["-dns-addr=127.0.0.1"]);
+    run(&network, "b", BLOCK_GOSSIP);
+    let b = start(&network, "b", &[JOIN, "-http-addr=127.0.0.1"]);
+    register(&network, "b", "127.0.0.1");
+    run(&network, "b", ADD_VPN);
+    b.wait_for("now advertising 10.0.8.5:7946", 1);
+    b.wait_for("now advertising 10.77.0.2:7946", 1);
+    assert!(!b.printed().contains(PASSING), "{}", b.printed());
+    run(&network, "b", "nft flush ruleset");
+    wait_until_offered_at(&network, "10.77.0.2");
+}
