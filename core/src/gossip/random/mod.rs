@@ -150,6 +150,13 @@ impl BroadcastQueues {
         }
     }
 
+    /// Drops the queued update about a member.
+    pub(crate) fn withdraw_member(&mut self, cx: &mut Context, member: &str) {
+        if let Some(slot) = self.about.get(member).copied() {
+            self.drop_message(cx, Class::Member, slot);
+        }
+    }
+
     /// Queues a change of the registry, in place of an older one of the same topic. Returns how many
     /// were dropped because the queue is full.
     pub(crate) fn push_change(&mut self, cx: &mut Context, topic: u64, bytes: Bytes) -> usize {

@@ -216,6 +216,11 @@ impl Rings {
         dropped
     }
 
+    /// Stops sending the updates of a topic, as if a newer one had replaced them.
+    pub(crate) fn withdraw(&mut self, topic: u64) {
+        self.state.iter_mut().for_each(|state| state.store.withdraw(topic));
+    }
+
     /// Includes a stored update in digests, although it did not come in a packet.
     pub(crate) fn advertise(&mut self, cx: &Context, id: Id) {
         self.state(cx).store.advertise(id);

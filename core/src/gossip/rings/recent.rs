@@ -260,6 +260,11 @@ impl RecentUpdates {
         }
     }
 
+    /// Frees the content of all updates of a topic.
+    pub(super) fn withdraw(&mut self, topic: u64) {
+        self.topics.remove(&topic).into_iter().flatten().for_each(|id| self.empty(id));
+    }
+
     /// Frees the content of a replaced update, but retains its ID.
     fn empty(&mut self, id: Id) {
         if let Some(entry) = self.entries.get_mut(&id) {

@@ -191,7 +191,10 @@ impl Swim {
         let me = cluster.members.local.name.clone();
         let accusation = Accusation::new(name, &me, member.incarnation.max(reported.unwrap_or(0)));
         if !is_abandoned && has_contact {
-            // Peers know already, and those that do not must not take this node's word for it.
+            // Peers know already, and those that do not must not take this node's word for it. As no dead message
+            // replaces the earlier updates about the member, they are withdrawn.
+            cluster.gossip.rings.withdraw(member.identity.ring_hash);
+            cluster.gossip.queues.withdraw_member(cx, name);
             self.mark_departed(cx, &mut cluster.members, member, &accusation);
         } else if reported.is_some() && member.state == State::Alive {
             // With a blocked socket, silence proves nothing.
