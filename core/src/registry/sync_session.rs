@@ -86,7 +86,7 @@ pub(crate) struct SyncSession {
     pub(crate) includes_absent: bool,
     /// The peer's address, once it has sent a frame.
     pub(crate) peer: Option<SocketAddr>,
-    /// The peer has not finished its own first sync.
+    /// The peer has not finished its own first sync. If it dialed, only the number of its records shows that.
     pub(crate) is_peer_incomplete: bool,
     /// The first message, until the stream is connected.
     opening: Option<Vec<u8>>,
@@ -216,9 +216,10 @@ impl SyncSession {
         self.opening.take()
     }
 
-    /// Whether the session compares all records, instead of fetching some.
-    pub(crate) const fn is_comparison(&self) -> bool {
-        self.has_accepted_comparison || matches!(self.role, Role::Dialler { .. })
+    /// Whether the session compares all records with a peer that has the catalog, so that its end proves this side current.
+    pub(crate) const fn brings_whole_catalog(&self) -> bool {
+        (self.has_accepted_comparison || matches!(self.role, Role::Dialler { .. }))
+            && !self.is_peer_incomplete
     }
 
     pub(crate) const fn has_connected(&self) -> bool {
@@ -332,10 +333,12 @@ impl SyncSession {
                 Ok(())
             }
             (Frame::Hello { key, records, symbols }, Role::Accepter { decoder: None, .. }) => {
-                self.has_accepted_comparison = true;
+                // A peer that only pushes an update claims to have no records.
+                self.has_accepted_comparison = records > 0;
                 self.baseline = Baseline::new(table, key);
                 let (here, there) = (self.baseline.len(), records as usize);
                 self.surplus = here.wrapping_sub(there) as isize;
+                self.is_peer_incomplete = UNEVEN * there <= here;
                 if UNEVEN * here.min(there) <= here.max(there) {
                     self.need_all(out);
                     return Ok(());

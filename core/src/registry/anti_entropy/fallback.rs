@@ -117,7 +117,7 @@ impl Fallback {
     /// Any session has completed.
     pub(super) fn on_completed(&mut self, now: Time, id: StreamId, session: &SyncSession) {
         self.latest.take_if(|(latest, _)| *latest == id);
-        if session.is_comparison() {
+        if session.brings_whole_catalog() {
             self.on_caught_up(now);
         }
     }

@@ -190,6 +190,22 @@ fn a_nearly_empty_table_receives_everything_at_once() {
 }
 
 #[test]
+fn a_push_or_a_newcomer_does_not_prove_that_a_catalog_is_current() {
+    let [mut full, mut accepter] = alike(100);
+    let [mut newcomer, _] = alike(1);
+    let sessions = [
+        (SyncSession::compare(&mut full, SHARED_KEY), true),
+        (SyncSession::compare(&mut newcomer, SHARED_KEY), false),
+        (SyncSession::push(service(1, "pushed", 1)), false),
+    ];
+    for (mut dialing, is_proof) in sessions {
+        let (hello, mut session) = (dialing.take_opening().unwrap(), SyncSession::accept());
+        session.on_frame(&hello, &mut accepter, &mut Interner::new(2), &mut Vec::new()).unwrap();
+        assert_eq!(session.brings_whole_catalog(), is_proof);
+    }
+}
+
+#[test]
 fn refused_records_are_resent_only_when_there_is_room() {
     for full_dials in [true, false] {
         let [mut complete, _] = alike(100);
