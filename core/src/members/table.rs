@@ -20,6 +20,8 @@ use crate::rng::Rng;
 
 /// Up to this many members, random selection shuffles all of them.
 const FEW: usize = 32;
+/// Beyond this many members, a full state is too large to exchange in every probe interval.
+const SMALL_CLUSTER: usize = 128;
 
 /// A member's name, shared by reference.
 pub(crate) type Name = Arc<str>;
@@ -137,6 +139,11 @@ impl Members {
     /// How many members SWIM knows.
     pub(crate) fn known_len(&self) -> usize {
         self.known
+    }
+
+    /// Whether push/pulls are cheap enough to be frequent.
+    pub(crate) fn is_small_cluster(&self) -> bool {
+        self.known <= SMALL_CLUSTER
     }
 
     /// How many members there are of a status.

@@ -111,18 +111,17 @@ impl Node {
     /// Keeps this node's catalog and member list current while gossip fails.
     pub(super) fn fall_back_to_tcp(&mut self) {
         let Node { cx, cluster, swim, registry, .. } = self;
-        if registry
-            .as_mut()
-            .is_some_and(|it| it.on_fallback_due(cx, &cluster.members, &mut cluster.transport, swim))
-        {
-            swim.raise_incarnation(cx, cluster);
+        if let Some(registry) = registry {
+            registry.on_fallback_due(cx, &cluster.members, &mut cluster.transport, swim);
         }
     }
 
-    /// Keeps this node a member while nothing reaches it.
+    /// Keeps this node a member while nothing reaches it, or not in time.
     pub(super) fn call_out(&mut self) {
         let Node { cx, cluster, swim, registry, .. } = self;
-        let Some(call) = registry.as_mut().and_then(|it| it.next_call_out(cx, &cluster.members)) else {
+        let Some(call) =
+            registry.as_mut().and_then(|it| it.next_call_out(cx, &cluster.members, &cluster.transport))
+        else {
             return;
         };
         if call == CallOut::Refute {

@@ -131,33 +131,37 @@ impl Fallback {
         self.behind_since.into_iter().chain(self.udp_failed_at).min()
     }
 
+    /// A slow node fails many probes over TCP. If it gets no datagrams either, its round trips take longer than a suspicion.
+    pub(super) fn is_too_slow_to_refute(
+        &mut self,
+        cx: &Context,
+        members: &Members,
+        transport: &Transport,
+    ) -> bool {
+        if self.datagrams.0 != cx.metrics.datagrams_in {
+            self.datagrams = (cx.metrics.datagrams_in, cx.now);
+        }
+        is_udp_blocked(members, transport)
+            && transport.stall.is_recent(cx)
+            && cx.now.since(self.datagrams.1) >= cx.config.probe.interval
+    }
+
     /// Joins and failures change lookups too, and only a push/pull carries them over TCP.
-    ///
-    /// Returns whether that push/pull must carry a new incarnation. A slow node fails many probes over TCP. If it gets no
-    /// datagrams either, its round trips take longer than a suspicion, so it has to refute in advance.
     fn push_pull_if_due(
         &mut self,
         cx: &mut Context,
         members: &Members,
         transport: &mut Transport,
         swim: &Swim,
-    ) -> bool {
-        if self.datagrams.0 != cx.metrics.datagrams_in {
-            self.datagrams = (cx.metrics.datagrams_in, cx.now);
-        }
-        let is_too_slow = is_udp_blocked(members, transport)
-            && transport.stall.is_recent(cx)
-            && cx.now.since(self.datagrams.1) >= cx.config.probe.interval;
+    ) {
         let since = cx.now.since(self.last_push_pull);
         if !is_udp_blocked(members, transport) {
             self.refutation_attempts = 0;
         }
-        let is_polling = transport.is_tcp_only(cx) || is_too_slow;
-        // A refutation must be in time even if one peer does not respond.
-        let interval = swim.tcp_only_push_pull_interval(cx, members) / if is_too_slow { 2 } else { 1 };
-        let is_due = is_polling && since >= interval || since >= gap(cx) && self.refutation_attempts > 0;
+        let is_due = transport.is_tcp_only(cx) && since >= swim.tcp_only_push_pull_interval(cx, members)
+            || since >= gap(cx) && self.refutation_attempts > 0;
         if !is_due || cx.config.push_pull.interval.is_none() {
-            return false;
+            return;
         }
         self.last_push_pull = cx.now;
         self.refutation_attempts = self.refutation_attempts.saturating_sub(1);
@@ -165,7 +169,6 @@ impl Fallback {
             cx.timers.set_unless_earlier(Key::Fallback, cx.now + gap(cx));
         }
         start_push_pull(cx, members, transport);
-        is_too_slow
     }
 }
 
@@ -222,16 +225,15 @@ impl Registry {
         }
     }
 
-    /// Returns whether this node must raise its incarnation, for a push/pull that it has just started.
     pub(crate) fn on_fallback_due(
         &mut self,
         cx: &mut Context,
         members: &Members,
         transport: &mut Transport,
         swim: &Swim,
-    ) -> bool {
+    ) {
         if members.local.is_leaving() || members.local.is_name_in_doubt() {
-            return false;
+            return;
         }
         self.retry_unanswered_session(cx, members, transport);
         let is_blocked = is_udp_blocked(members, transport);
@@ -239,7 +241,10 @@ impl Registry {
             self.plan_polls(cx);
         }
         let fallback = &mut self.fallback;
-        let must_refute = fallback.push_pull_if_due(cx, members, transport, swim);
+        if fallback.is_too_slow_to_refute(cx, members, transport) && !cx.timers.is_set(&Key::CallOut) {
+            cx.timers.set(Key::CallOut, cx.now);
+        }
+        fallback.push_pull_if_due(cx, members, transport, swim);
         if fallback.random > 0 || !fallback.peers.is_empty() {
             (fallback.random, fallback.last_dial) = (fallback.random.saturating_sub(1), cx.now);
             fallback.schedule(cx, 1);
@@ -247,11 +252,6 @@ impl Registry {
         } else if is_blocked {
             fallback.schedule(cx, POLL_GAPS);
         }
-        if must_refute {
-            // This node will hear of no accusation that it has refuted in advance.
-            self.reachability.on_refuted(cx);
-        }
-        must_refute
     }
 
     fn retry_unanswered_session(&mut self, cx: &mut Context, members: &Members, transport: &mut Transport) {
@@ -283,7 +283,7 @@ impl Registry {
     }
 
     fn dial_fallback(&mut self, cx: &mut Context, members: &Members, transport: &mut Transport) {
-        let Registry { fallback, sync, table, .. } = self;
+        let Registry { fallback, sync, .. } = self;
         let named = fallback.peers.pop_front().and_then(|name| members.with_registry(&name));
         let random = || members.random_marked(&mut cx.rng, 1, |it| *it.name() != *members.local.name).pop();
         let Some(peer) = named.cloned().or_else(random) else { return };
@@ -295,15 +295,14 @@ impl Registry {
             // If all are making progress, another session would only slow them down.
             let is_silent = |(at, _): &(Time, StreamId)| cx.now.since(*at) >= silence_max(cx);
             let Some((_, id)) = quietest.filter(is_silent) else { return };
-            sync.sessions.remove(&id);
-            transport.drop_stream(cx, id);
+            self.abandon_session(cx, transport, id);
         }
         let Ok(id) = transport.dial(cx, peer.addr(), Purpose::Registry) else { return };
         // On a node that keeps stalling, every round trip costs a pause.
         let symbols = if transport.stall.is_recent(cx) { SYMBOLS_CACHED } else { SYMBOLS };
-        sync.sessions.insert(id, SyncSession::compare_eagerly(table, SHARED_KEY, symbols));
-        fallback.sessions.insert(id, cx.now);
-        fallback.latest = Some((id, peer.identity.name.clone()));
+        self.sync.sessions.insert(id, SyncSession::compare_eagerly(&mut self.table, SHARED_KEY, symbols));
+        self.fallback.sessions.insert(id, cx.now);
+        self.fallback.latest = Some((id, peer.identity.name.clone()));
         cx.metrics.registry_syncs += 1;
     }
 }

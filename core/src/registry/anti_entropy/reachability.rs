@@ -31,8 +31,6 @@ const SILENCE_PROBES: u32 = 2;
 const UNREACHABLE_PROBES: u32 = 8;
 /// After this many probe intervals without a successful call, the node counts as cut off or paused instead.
 const CUT_OFF_PROBES: u32 = 5;
-/// Beyond this many members, a full state is too large to exchange in every probe interval.
-const SMALL_CLUSTER: usize = 128;
 /// The check is pushed to a peer if no comparison has carried it for this many probe intervals.
 const PUSH_PROBES: u32 = 4;
 /// Further peers to try in a round. A closed port ends a suspicion within a second, which leaves no time for another round.
@@ -101,11 +99,11 @@ impl Reachability {
     }
 }
 
-/// What a node does in order to stay a member while nothing reaches it.
+/// What a node does in order to stay a member while nothing reaches it, or not in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CallOut {
     PushPull,
-    /// It raises its incarnation before the push/pull, because it knows that every probe of it fails. A suspicion then
+    /// It raises its incarnation before the push/pull, because it knows that probes of it fail. A suspicion then
     /// ends without a round trip, and most never begin. It also asks a peer to ping it, because slow peers probe rarely.
     Refute,
 }
@@ -160,17 +158,24 @@ impl Registry {
     }
 
     /// Handles [`Timer::CallOut`]. While nothing reaches this node, a push/pull is its only way to refute suspicions.
-    pub(crate) fn next_call_out(&mut self, cx: &mut Context, members: &Members) -> Option<CallOut> {
+    pub(crate) fn next_call_out(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        transport: &Transport,
+    ) -> Option<CallOut> {
         let (state, local) = (&mut self.reachability, &members.local);
         let is_member = members.others_alive() && !local.is_leaving() && !local.is_name_in_doubt();
-        if !is_member
-            || !state.is_silent(cx)
-            || state.is_cut_off(cx)
-            || cx.config.push_pull.interval.is_none()
-        {
+        let is_too_slow = self.fallback.is_too_slow_to_refute(cx, members, transport);
+        let is_needed = is_too_slow || state.is_silent(cx) && !state.is_cut_off(cx);
+        if !is_member || !is_needed || cx.config.push_pull.interval.is_none() {
             return None;
         }
-        let is_small = members.known_len() <= SMALL_CLUSTER;
+        if is_too_slow {
+            // This node will hear of no accusation that it has refuted in advance.
+            state.on_refuted(cx);
+        }
+        let is_small = members.is_small_cluster();
         let next_round = state.round_at + probes(cx, if is_small { 1 } else { 2 });
         let is_new_round = cx.now >= next_round;
         if is_new_round {
@@ -182,7 +187,11 @@ impl Registry {
             return None;
         }
         cx.timers.set(Timer::CallOut, cx.now + cx.config.probe.timeout / 2);
-        Some(if is_new_round && state.accused_at.is_some() { CallOut::Refute } else { CallOut::PushPull })
+        Some(if is_new_round && (is_too_slow || state.accused_at.is_some()) {
+            CallOut::Refute
+        } else {
+            CallOut::PushPull
+        })
     }
 
     /// Sends the check on its own if comparisons hang. Behind a tunnel that drops large packets, the refutations of this node

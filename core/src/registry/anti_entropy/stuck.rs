@@ -52,7 +52,7 @@ impl Registry {
         }
     }
 
-    fn abandon_session(&mut self, cx: &mut Context, transport: &mut Transport, id: StreamId) {
+    pub(super) fn abandon_session(&mut self, cx: &mut Context, transport: &mut Transport, id: StreamId) {
         self.sync.sessions.remove(&id);
         transport.drop_stream(cx, id);
     }

@@ -33,7 +33,7 @@ impl Swim {
         doubt_udp(cx, &mut cluster.transport, None);
         if !cx.config.registry.enabled
             || cx.config.push_pull.interval.is_none()
-            || !is_small(&cluster.members)
+            || !cluster.members.is_small_cluster()
         {
             return;
         }
@@ -59,15 +59,10 @@ impl Swim {
             cluster.members.known(accusation.node).is_some_and(|it| it.incarnation <= accusation.incarnation);
         let Some(suspicion) = self.suspicions.get_mut(accusation.node).filter(|_| is_current) else { return };
         suspicion.grace.on_peer_agrees();
-        if is_small(&cluster.members) && !suspicion.has_confirmation() {
+        if cluster.members.is_small_cluster() && !suspicion.has_confirmation() {
             self.apply_suspect(cx, cluster, accusation);
         }
     }
-}
-
-/// Whether push/pulls are cheap enough to be frequent.
-fn is_small(members: &Members) -> bool {
-    members.known_len() <= 2 * MEMBERS_PER_INTERVAL
 }
 
 /// Has the registry fall back to TCP until UDP works reliably. `peer` has answered over TCP.
