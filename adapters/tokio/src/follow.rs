@@ -105,13 +105,22 @@ impl AddressFollower {
 
     /// The address to use instead of `current`, if it should change. It is none of those that are `taken`.
     pub fn successor(&mut self, now: Time, current: IpAddr, taken: &[IpAddr]) -> Option<IpAddr> {
-        let all = if_addrs::get_if_addrs().ok()?;
-        let interface = interface_of(&all, current);
+        self.successor_among(&if_addrs::get_if_addrs().ok()?, now, current, taken)
+    }
+
+    pub(crate) fn successor_among(
+        &mut self,
+        all: &[Interface],
+        now: Time,
+        current: IpAddr,
+        taken: &[IpAddr],
+    ) -> Option<IpAddr> {
+        let interface = interface_of(all, current);
         let is_lost = interface.is_none();
         let lost_at = self.lost_at.take().unwrap_or(now);
         self.lost_at = is_lost.then_some(lost_at);
         // A floating address that arrived just before the loss looks like a new lease.
-        if current != self.first && interface_of(&all, self.first).is_some() && !taken.contains(&self.first) {
+        if current != self.first && interface_of(all, self.first).is_some() && !taken.contains(&self.first) {
             return Some(self.first);
         }
         // An address can be handed to another interface, such as a new bridge or bond.
@@ -120,11 +129,11 @@ impl AddressFollower {
             && current.is_ipv4() == self.first.is_ipv4();
         if !is_lost && (is_new_lease || current == self.home_address) {
             (self.home, self.home_address, self.others) =
-                (interface, current, addresses_except(&all, current));
+                (interface, current, addresses_except(all, current));
             return None;
         }
         // A rule that takes the first address of an interface may now select the fallback instead.
-        if interface_of(&all, self.home_address).is_some() && !taken.contains(&self.home_address) {
+        if interface_of(all, self.home_address).is_some() && !taken.contains(&self.home_address) {
             return Some(self.home_address);
         }
         let select = |interface| self.select(current, interface).filter(|ip| !taken.contains(ip));
@@ -137,22 +146,27 @@ impl AddressFollower {
         if !is_lost || now.since(lost_at) < LEASE_GAP {
             return None;
         }
-        select(home).next().or_else(|| select(None).find(|ip| leads_to_other_hosts(&all, *ip)))
+        select(home).next().or_else(|| select(None).find(|ip| leads_to_other_hosts(all, *ip)))
     }
 
     /// The address to try instead of `current`, once no member has reached that one for a while. The candidates take turns,
     /// because a firewall may have blocked the right one from the start.
-    pub(crate) fn alternative(&mut self, now: Time, current: IpAddr, is_wrong: bool) -> Option<IpAddr> {
+    pub(crate) fn alternative(
+        &mut self,
+        all: &[Interface],
+        now: Time,
+        current: IpAddr,
+        is_wrong: bool,
+    ) -> Option<IpAddr> {
         self.trial = is_wrong.then(|| self.trial.unwrap_or((now + TRIAL, TRIAL)));
         let (_, length) = self.trial.filter(|(end, _)| *end <= now)?;
-        let all = if_addrs::get_if_addrs().ok()?;
         let mut candidates: Vec<IpAddr> =
             all.iter().flat_map(|it| self.select(current, Some(device(it))).next()).collect();
-        let is_new = |ip: &IpAddr| !self.passed_over.contains(ip) && leads_to_other_hosts(&all, *ip);
+        let is_new = |ip: &IpAddr| !self.passed_over.contains(ip) && leads_to_other_hosts(all, *ip);
         candidates.retain(|ip| *ip != current && (self.tried.contains(ip) || is_new(ip)));
         // Addresses that were never tried come first, and then the one that was tried longest ago.
         let next = candidates.into_iter().min_by_key(|ip| self.tried.iter().position(|it| it == ip))?;
-        self.tried.retain(|ip| *ip != current && interface_of(&all, *ip).is_some());
+        self.tried.retain(|ip| *ip != current && interface_of(all, *ip).is_some());
         self.tried.push(current);
         let length = TRIAL_MAX.min(2 * length);
         self.trial = Some((now + length, length));
@@ -160,9 +174,8 @@ impl AddressFollower {
     }
 
     /// Takes the [alternative](Self::alternative) as the first address, so that the node does not return to the old one.
-    pub(crate) fn settle_at(&mut self, ip: IpAddr) {
-        let all = if_addrs::get_if_addrs().unwrap_or_default();
-        (self.home, self.others) = (interface_of(&all, ip), addresses_except(&all, ip));
+    pub(crate) fn settle_at(&mut self, all: &[Interface], ip: IpAddr) {
+        (self.home, self.others) = (interface_of(all, ip), addresses_except(all, ip));
         (self.first, self.home_address) = (ip, ip);
     }
 

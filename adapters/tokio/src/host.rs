@@ -79,8 +79,12 @@ impl Host {
             return None;
         }
         self.next_check = now + AddressFollower::INTERVAL;
+        if !self.is_own && self.separate_advertised.is_none() {
+            return None;
+        }
+        let all = if_addrs::get_if_addrs().ok()?;
         if let Some(follower) = &mut self.separate_advertised
-            && let Some(next) = follower.successor(now, self.advertised.ip(), &[])
+            && let Some(next) = follower.successor_among(&all, now, self.advertised.ip(), &[])
         {
             self.advertised.set_ip(next);
             // The sockets may have to move too.
@@ -91,16 +95,16 @@ impl Host {
             return None;
         }
         let ip = self.ip();
-        let is_lost = if_addrs::get_if_addrs().ok()?.iter().all(|it| it.ip() != ip);
-        let successor = self.follower.as_mut().and_then(|it| it.successor(now, ip, &[]));
+        let is_lost = all.iter().all(|it| it.ip() != ip);
+        let successor = self.follower.as_mut().and_then(|it| it.successor_among(&all, now, ip, &[]));
         // If the address is lost or about to move anyway, its trial has not begun.
         let is_on_trial = is_wrong && !is_lost && successor.is_none();
-        let alternative = self.follower.as_mut().and_then(|it| it.alternative(now, ip, is_on_trial));
+        let alternative = self.follower.as_mut().and_then(|it| it.alternative(&all, now, ip, is_on_trial));
         if let Some(next) = successor.or(alternative)
             && self.move_to(next, listen).is_ok()
         {
             if let Some(follower) = self.follower.as_mut().filter(|_| alternative.is_some()) {
-                follower.settle_at(next);
+                follower.settle_at(&all, next);
             }
             self.is_lost = false;
             return Some(Change::Moved(self.advertised));
