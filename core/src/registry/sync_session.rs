@@ -446,7 +446,9 @@ impl SyncSession {
 
     /// Decides what to send, now that the other side has sent everything.
     fn start_sending(&mut self, table: &Table) {
-        let replies = core::mem::take(&mut self.replies);
+        // A reply may have been queued before its owner stamped it with its current health.
+        let replies =
+            core::mem::take(&mut self.replies).into_iter().map(|it| table.newer_than(&it).unwrap_or(it));
         let (outgoing, last) = match &self.role {
             Role::Accepter { lacking: MissingRecords::All, .. } => {
                 (Outgoing::new(self.baseline.clone(), table.deletions().chain(replies)), false)
