@@ -62,6 +62,12 @@ impl Attempt {
         self.remaining.retain(|gateway| gateways.contains(gateway));
     }
 
+    /// Adds a gateway that has joined the route. If all others have been tried, it is due at once.
+    pub(super) fn add(&mut self, now: Time, gateway: Text) {
+        self.remaining.insert(0, gateway);
+        self.hedge_at.get_or_insert(now);
+    }
+
     fn take(&mut self, count: usize) -> Vec<Text> {
         (0..count).map_while(|_| self.remaining.pop()).collect()
     }

@@ -100,7 +100,7 @@ impl Border {
                 _ if old == new => {}
                 Phase::Watching { gateway, .. } if new.contains(gateway) => {}
                 Phase::Watching { .. } | Phase::Paused { .. } => self.fetch(now, id, false),
-                Phase::Fetching(_) => self.reroute(now, id),
+                Phase::Fetching(_) => self.reroute(now, id, old),
             }
         }
     }

@@ -135,13 +135,16 @@ impl Border {
         }
     }
 
-    /// Restricts an attempt to the gateways of a new route. A gateway that was removed from the route may belong to
-    /// another cluster.
-    pub(super) fn reroute(&mut self, now: Time, id: EntryId) {
+    /// Moves an attempt from the gateways `before` to those of a new route. A gateway that was removed from the route may
+    /// belong to another cluster, and one that was added may be the only one that responds.
+    pub(super) fn reroute(&mut self, now: Time, id: EntryId, before: &[Text]) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
         let gateways = self.routes.gateways(&entry.datacenter);
         if let Phase::Fetching(attempt) = &mut entry.phase {
             attempt.restrict(gateways);
+            if matches!(entry.mode, Mode::Current | Mode::Read) {
+                gateways.iter().filter(|it| !before.contains(it)).for_each(|it| attempt.add(now, it.clone()));
+            }
         }
         // A write may be in flight, and only its own request can tell whether it was applied.
         if entry.mode == Mode::Write {
@@ -155,6 +158,8 @@ impl Border {
         }
         if entry.sends.is_empty() {
             self.fetch(now, id, true);
+        } else {
+            self.schedule(id);
         }
     }
 

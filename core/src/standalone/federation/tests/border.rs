@@ -254,6 +254,18 @@ fn a_gateway_that_leaves_the_route_is_abandoned() {
 }
 
 #[test]
+fn a_gateway_that_joins_the_route_gets_the_reads_that_are_stuck() {
+    for (mode, expected) in
+        [(Mode::Current, &["a", "b"][..]), (Mode::Read, &["a", "b"]), (Mode::Write, &["a"])]
+    {
+        let mut bench = Bench::new(Limits::AGENT);
+        bench.route(&["a"]).fetch(mode, false).pass(ms(1500)).route(&["a", "b"]).pass(ms(1));
+        let asked: Vec<_> = bench.open.iter().map(|(_, gateway, _)| &**gateway).collect();
+        assert_eq!(asked, expected, "{mode:?}");
+    }
+}
+
+#[test]
 fn a_copy_ends_ten_minutes_after_its_last_reader() {
     let mut bench = Bench::with_copy();
     bench.pass(9 * MINUTE).read("q", Read::Last).pass(10 * MINUTE - ms(1));
