@@ -175,6 +175,25 @@ fn who_joins_itself_has_compared_nothing_and_a_member_without_a_registry_leads_t
 }
 
 #[test]
+fn a_comparison_does_not_sync_a_restarted_member_that_has_only_joined_itself() {
+    for delay in (0..1000).step_by(100) {
+        let mut cluster = cluster(3);
+        register(&mut cluster, 2, "web-1", web("a"));
+        // After a restart, n1 keeps opening comparisons for a while.
+        cluster.run(secs(1)).crash(1).restart(1).run(ms(500 + delay));
+        cluster.crash(0).start(0, tidings_sim::Start::Fresh);
+        cluster.join(0, &[0]);
+        // Otherwise, the next ping would make n0 ask for the member list.
+        let links = LinkPick { from: Pick::All, to: Pick::These(vec![0]), both: false };
+        cluster.trouble(secs(3), FaultKind::Block { datagrams: true, streams: false, links });
+        for _ in 0..3000 {
+            cluster.run(ms(1));
+            assert!(!node(&cluster, 0).is_synced() || knows(&cluster, 0, "n2", "web-1", "a"), "{delay} ms");
+        }
+    }
+}
+
+#[test]
 fn a_member_that_is_joined_by_another_has_compared_its_registry() {
     let mut cluster = Cluster::lan(2).configure(|_, config| config.registry.enabled = true).alone().start();
     register(&mut cluster, 1, "web-1", web("a"));

@@ -419,11 +419,12 @@ impl Registry {
             }
         }
         // Records flow both ways, so it does not matter which side opened the session.
-        // But the records of unknown members are held back, so this node must have received a member list.
+        // But the records of unknown members are held back, so this node must have received a peer's member list.
         self.sync.compared |= complete
             && self.sync.absent == AbsentRecords::Complete
             && !self.sync.is_catching_up()
             && cx.metrics.push_pulls > 0
+            && members.known_len() > 1
             && session.as_ref().is_some_and(|it| it.has_accepted_comparison);
         if self.sync.current == Some(id) {
             self.sync.current = None;
