@@ -44,6 +44,8 @@ pub(super) struct Run {
     /// The properties under `p/`, according to the calls that have succeeded.
     pub(super) written: RefCell<BTreeMap<String, String>>,
     pub(super) is_over: Cell<bool>,
+    /// The node has stopped without a leave, so it may not have passed on what it had.
+    has_vanished: Cell<bool>,
     /// All events except those about properties.
     events: RefCell<Vec<Arc<Event>>>,
     /// Requests whose response is delayed.
@@ -78,8 +80,16 @@ impl Run {
         (config.requests.per_member_max, config.queues.depth_max) = (8, 64);
         config.security.keys = Vec::from_iter(seed.is_multiple_of(4).then(|| vec![7; 16].into()));
         let (node, events) = tidings_tokio::turmoil::spawn_with_events(config, options, seed).unwrap();
-        let (written, is_over, seen, held) = Default::default();
-        let run = Rc::new(Run { node, cluster: cluster.clone(), written, is_over, events: seen, held });
+        let (written, is_over, has_vanished, seen, held) = Default::default();
+        let run = Rc::new(Run {
+            node,
+            cluster: cluster.clone(),
+            written,
+            is_over,
+            has_vanished,
+            events: seen,
+            held,
+        });
         cluster.runs.borrow_mut().insert(run.node.config().name.clone(), run.clone());
         spawn_local(run.clone().follow(events, trace.child("events")));
         spawn_local(run.clone().serve(requests, trace.child("handler")));
@@ -153,8 +163,8 @@ impl Run {
             .eq(written.iter().map(|(key, value)| (&**key, &**value)))
     }
 
-    /// Stops the node in one of several ways. After a leave, returns what the peers had when the call returned.
-    async fn end(&self, rng: &mut SeededRng, trace: &Trace) -> Option<Vec<Arc<RegistryView>>> {
+    /// Stops the node in one of several ways. After a leave, returns the peers and what they had when the call returned.
+    async fn end(&self, rng: &mut SeededRng, trace: &Trace) -> Option<Vec<(Rc<Run>, Arc<RegistryView>)>> {
         let (node, way) = (&self.node, rng.index(5));
         let result = match way {
             0 | 1 => seen!(trace, node.leave_and_shutdown().await),
@@ -170,12 +180,14 @@ impl Run {
         if !(knows_no_witness && matches!(result, Err(Error::Command(CommandError::LeaveUnconfirmed)))) {
             result.unwrap();
         }
-        let registries = (way <= 2).then(|| peers.values().map(|peer| peer.node.registry()).collect());
+        let registries =
+            (way <= 2).then(|| peers.values().map(|peer| (peer.clone(), peer.node.registry())).collect());
         if way >= 2 {
             sleep(rng.between(ms(0), ms(300))).await;
             self.cluster.responded.borrow_mut().extend(self.respond_to_all(trace));
         }
         seen!(trace, node.shutdown().await).unwrap();
+        self.has_vanished.set(way > 2);
         registries
     }
 }
@@ -238,16 +250,14 @@ async fn churn(cluster: Rc<Cluster>, name: &str, seed: u64, rng: SeededRng, trac
 
         let Some(at_return) = at_return else { continue };
         if had_peers || witnesses.iter().zip(before).any(|(it, (_, joins))| it.joins_of(name) > joins) {
-            assert!(
-                at_return.iter().any(|it| run.has_writes_in(it)),
-                "{} has left, and lost writes",
-                trace.task
-            );
+            let holders: Vec<_> = at_return.iter().filter(|(_, had)| run.has_writes_in(had)).collect();
+            assert!(!holders.is_empty(), "{} has left, and lost writes", trace.task);
             for witness in witnesses.iter().map(|it| &it.node) {
                 let has_left = || witness.view().get(name).is_some_and(|it| it.status() == Status::Left);
                 eventually(&format!("{} is listed as left", trace.task), has_left).await;
                 eventually(&format!("all have the writes of {}", trace.task), || {
                     run.has_writes_in(&witness.registry())
+                        || holders.iter().all(|(it, _)| it.has_vanished.get())
                 })
                 .await;
             }
