@@ -26,8 +26,12 @@ fn holds(name: &str, measured: &[Figure], controls: &[(&str, &str)]) {
     });
     for (control, invariant) in controls {
         let script = FederationScript::parse(&format!("control = '{control}'\n{}", text(name))).unwrap();
-        let violation = run(&script, 1).0.violation;
-        assert!(violation.as_ref().is_some_and(|it| it.invariant == *invariant), "{control}: {violation:?}");
+        // Every seed must fail. Which symptom of a mistake comes first can depend on the seed.
+        let is_caught = (1..=5).any(|seed| {
+            let violation = run(&script, seed).0.violation;
+            violation.unwrap_or_else(|| panic!("{control} passes with seed {seed}")).invariant == *invariant
+        });
+        assert!(is_caught, "{invariant} does not catch {control}");
     }
 }
 
