@@ -102,6 +102,18 @@ impl Process {
     }
 }
 
+/// Runs the body of the calling test in a separate process, in which no other test runs.
+pub fn without_other_tests(body: impl FnOnce()) {
+    const IS_ALONE: &str = "TIDINGS_TEST_IS_ALONE";
+    if std::env::var_os(IS_ALONE).is_some() {
+        return body();
+    }
+    let test = std::thread::current().name().expect("the harness names a test's thread").to_owned();
+    let mut command = Command::new(std::env::current_exe().unwrap());
+    let (_, printed) = Process::spawn_with_stderr(command.args(["--exact", &test]).env(IS_ALONE, "1")).end();
+    assert!(printed.contains("test result: ok. 1 passed"), "{printed}");
+}
+
 /// One column that `ps` shows for a process, such as `stat` or `rss`. It is empty if there is no such process.
 pub fn ps_column(id: u32, column: &str) -> String {
     // A minimal Linux system has no `ps`.

@@ -229,6 +229,8 @@ pub(crate) fn has_spare_fds(connection: &impl AsRawFd) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use tidings_test_support::process::without_other_tests;
+
     use super::*;
 
     #[test]
@@ -243,6 +245,11 @@ mod tests {
 
     #[test]
     fn only_a_stale_socket_is_replaced() {
+        // A child process that another test starts keeps a closed socket listening until the child calls `exec`.
+        without_other_tests(replace_sockets);
+    }
+
+    fn replace_sockets() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("rpc.sock");
         let address = format!("unix://{}", path.display());
