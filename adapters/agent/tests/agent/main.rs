@@ -27,6 +27,8 @@ mod golden;
 mod handlers;
 mod http;
 mod json_logs;
+#[path = "../support/kit/mod.rs"]
+mod kit;
 mod leading;
 mod limits;
 mod monitoring;
@@ -51,6 +53,7 @@ mod stored;
 #[path = "../support/mod.rs"]
 mod support;
 mod telemetry;
+mod test_kit;
 mod tls;
 mod usage;
 mod versions;

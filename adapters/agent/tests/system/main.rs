@@ -21,6 +21,8 @@ mod http_limits;
 mod https;
 mod json_logs;
 mod kills;
+#[path = "../support/kit/mod.rs"]
+mod kit;
 mod leading;
 mod limits;
 mod mdns;
