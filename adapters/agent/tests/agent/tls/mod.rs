@@ -1,5 +1,7 @@
 //! HTTP over TLS: the server's certificate, its reload, and its clients.
 
+pub(crate) mod certificates;
+
 use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -8,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use crate::support::tls::{install, make};
+use self::certificates::{install, make};
 use crate::support::{Process, start_alpha};
 
 fn start(dir: &Path) -> Process {
