@@ -1,11 +1,24 @@
 //! What crosses the border, and what does not.
 
-use serde_json::json;
+use serde_json::{Value, json};
+use tidings_client::Client;
 
-use super::dig;
-use crate::support::datacenters::border::{WEB, two};
-use crate::support::datacenters::{Datacenter, http, ids, register, until};
-use crate::support::web::{get, put, send};
+use super::{Datacenter, dig, ids, register_web};
+use crate::kit::wait::until_async;
+use crate::kit::{Agent, Http as _, needs};
+
+const WEB: &str = "/v1/health/service/web?dc=dc2";
+
+/// Two datacenters with two agents each. The first one already sees an instance of `web` in the second one.
+async fn two() -> (Datacenter, Datacenter) {
+    let one = Datacenter::named("dc1", None, ["g1", "a1"]).await;
+    let two = Datacenter::named("dc2", Some(&one), ["g2", "a2"]).await;
+    register_web(&two, "web-1", "10.2.0.1").await;
+    // The node's record, which has its ID, can reach the gateway after the instance and change the response once more.
+    let is_complete = |list: &Value| ids(list) == ["web-1"] && list[0]["Node"]["ID"] != "";
+    one.get(WEB).until_async(|it| it.status == 200 && is_complete(&it.json())).await;
+    (one, two)
+}
 
 #[tokio::test]
 async fn reads_are_answered_as_the_other_gateway_answers_them() {
@@ -25,23 +38,23 @@ async fn reads_are_answered_as_the_other_gateway_answers_them() {
         "/v1/status/peers?",
         "/v1/query/nothing/execute?",
     ] {
-        let there = get(http(&two.agents[0]), path).await;
+        let there = two.agents[0].get(path).await;
         for agent in &one.agents {
-            let here = get(http(agent), &format!("{path}&dc=DC2")).await;
+            let here = agent.get(&format!("{path}&dc=DC2")).await;
             assert_eq!((here.status, here.text()), (there.status, there.text()), "{path}");
         }
     }
-    assert_eq!(get(one.http(), "/v1/catalog/datacenters").await.json(), json!(["dc1", "dc2"]));
-    assert_eq!(get(one.http(), "/v1/catalog/services").await.json(), json!({}), "no gateway is listed");
-    assert_eq!(get(one.http(), "/v1/agent/overview?dc=dc2").await.json()["Agent"]["Datacenter"], "dc2");
+    assert_eq!(one.get("/v1/catalog/datacenters").await.json(), json!(["dc1", "dc2"]));
+    assert_eq!(one.get("/v1/catalog/services").await.json(), json!({}), "no gateway is listed");
+    assert_eq!(one.get("/v1/agent/overview?dc=dc2").await.json()["Agent"]["Datacenter"], "dc2");
 
-    let pool = get(http(&one.agents[0]), "/v1/agent/members?wan=1").await.json();
+    let pool = one.agents[0].get("/v1/agent/members?wan=1").await.json();
     let mut pool: Vec<_> =
         pool.as_array().unwrap().iter().map(|it| format!("{} {}", it["Name"], it["Tags"]["dc"])).collect();
     pool.sort();
     assert_eq!(pool, [r#""g1.dc1" "dc1""#, r#""g2.dc2" "dc2""#]);
-    assert_eq!(get(one.http(), "/v1/agent/members?wan=1").await.text(), "null");
-    let refusal = put(one.http(), "/v1/agent/join/127.0.0.1:1?wan=1", "").await.text();
+    assert_eq!(one.get("/v1/agent/members?wan=1").await.text(), "null");
+    let refusal = one.put("/v1/agent/join/127.0.0.1:1?wan=1", "").await.text();
     assert!(
         refusal.contains(r#"this agent is not a gateway; send the request to one of these: "g1""#),
         "{refusal}"
@@ -51,36 +64,31 @@ async fn reads_are_answered_as_the_other_gateway_answers_them() {
 #[tokio::test]
 async fn clients_share_one_copy_which_wakes_them_and_outlasts_the_gateway() {
     let (one, mut two) = two().await;
-    let index: u64 = get(one.http(), WEB).await.headers["x-consul-index"].parse().unwrap();
+    let index = one.get(WEB).await.index();
     let requests = async || {
-        let text = get(one.http(), "/metrics").await.text();
+        let text = one.get("/metrics").await.text();
         text.lines().find_map(|line| line.strip_prefix("tidings_wan_requests ")?.parse::<u64>().ok()).unwrap()
     };
     let before = requests().await;
     let waiting = format!("{WEB}&index={index}&stale");
-    let clients: Vec<_> = (0..20)
-        .map(|_| {
-            let (addr, path) = (one.http(), waiting.clone());
-            tokio::spawn(async move { get(addr, &path).await })
-        })
-        .collect();
-    let unchanged = get(one.http(), &format!("{waiting}&wait=100ms")).await;
-    assert_eq!(unchanged.headers["x-consul-index"], index.to_string());
-    register(two.http(), "web-2", "10.2.0.2").await;
+    let clients = Vec::from_iter((0..20).map(|_| tokio::spawn(one.get(&waiting).into_future())));
+    let unchanged = one.get(&format!("{waiting}&wait=100ms")).await;
+    assert_eq!(unchanged.index(), index);
+    register_web(&two, "web-2", "10.2.0.2").await;
     for client in clients {
         let answer = client.await.unwrap();
         assert_eq!(ids(&answer.json()), ["web-1", "web-2"]);
-        assert!(answer.headers["x-consul-index"].parse::<u64>().unwrap() > index);
+        assert!(answer.index() > index);
     }
     assert!(requests().await - before <= 3, "one change takes one request, or a few on a busy machine");
 
     two.agents.remove(0).shutdown(false).await;
-    let last = until(one.http(), WEB, |it| it.headers.contains_key("age")).await;
+    let last = one.get(WEB).until_async(|it| it.headers.contains_key("age")).await;
     assert_eq!((ids(&last.json()).len(), &*last.headers["x-consul-knownleader"]), (2, "false"));
     assert_ne!(last.headers["x-consul-lastcontact"], "0");
     assert_eq!(dig(&one.agents[1], "x.service.dc2.consul").await.0, "SERVFAIL");
     for path in [&format!("{WEB}&consistent"), "/v1/health/service/other?dc=dc2"] {
-        let answer = get(one.http(), path).await;
+        let answer = one.get(path).await;
         assert!(answer.status == 500 && answer.text().starts_with("No path to datacenter"), "{answer:?}");
     }
 }
@@ -101,7 +109,7 @@ async fn nothing_that_changes_something_crosses() {
         ("POST", "/v1/control/leave", ""),
         ("GET", "/v1/control/stats", ""),
     ] {
-        let answer = send(one.http(), method, &format!("{path}?dc=dc2"), &[], body).await;
+        let answer = one.request(method, &format!("{path}?dc=dc2")).body(body).await;
         let expected = format!(
             "{method} \"{path}\" cannot be forwarded to another datacenter, so nothing was done: send it to \
              an agent in dc2, \
@@ -109,15 +117,14 @@ async fn nothing_that_changes_something_crosses() {
         );
         assert_eq!((answer.status, answer.text()), (400, expected));
     }
-    let in_body =
-        put(one.http(), "/v1/catalog/register", &node.replace('{', r#"{"Datacenter": "dc2", "#)).await;
+    let in_body = one.put("/v1/catalog/register", node.replace('{', r#"{"Datacenter": "dc2", "#)).await;
     assert!(in_body.status == 400 && in_body.text().contains("an agent in dc2"), "{in_body:?}");
     for cluster in [&one, &two] {
-        assert_eq!(get(cluster.http(), "/v1/catalog/nodes").await.json().as_array().unwrap().len(), 2);
+        assert_eq!(cluster.get("/v1/catalog/nodes").await.json().as_array().unwrap().len(), 2);
     }
-    assert_eq!(ids(&get(one.http(), WEB).await.json()), ["web-1"]);
+    assert_eq!(ids(&one.get(WEB).await.json()), ["web-1"]);
 
-    let unknown = get(one.http(), "/v1/catalog/nodes?dc=dc9").await;
+    let unknown = one.get("/v1/catalog/nodes?dc=dc9").await;
     assert_eq!((unknown.status, unknown.text().as_str()), (500, "No path to datacenter"));
     assert_eq!(
         unknown.headers["x-tidings-warning"],
@@ -130,9 +137,10 @@ async fn the_srv_target_of_a_remote_node_with_capitals_is_its_address() {
     let (one, two) = two().await;
     for (node, address) in [("DB1", "10.2.0.8"), ("db2", "10.2.0.9")] {
         let body = json!({"Node": node, "Address": address, "Service": {"Service": "db", "Port": 1}});
-        assert_eq!(send(two.http(), "PUT", "/v1/catalog/register", &[], &body.to_string()).await.status, 200);
+        two.put("/v1/catalog/register", &body).await.ok();
     }
-    until(one.http(), "/v1/health/service/db?dc=dc2", |it| it.status == 200 && ids(&it.json()).len() == 2)
+    one.get("/v1/health/service/db?dc=dc2")
+        .until_async(|it| it.status == 200 && ids(&it.json()).len() == 2)
         .await;
     let expected = ["0a020008.addr", "db2.node"]
         .map(|it| format!("db.service.dc2.consul. 0 IN SRV 1 1 1 {it}.dc2.consul."));
@@ -169,17 +177,14 @@ async fn dns_answers_as_it_does_there() {
 
 #[tokio::test]
 async fn wan_addresses_are_shown_to_those_who_translate() {
-    let dir = tempfile::tempdir().unwrap();
-    let file = dir.path().join("translate.json");
-    std::fs::write(&file, r#"{"translate_wan_addrs": true}"#).unwrap();
-    let translates = format!("-config-file={}", file.display());
-    let one = Datacenter::start("dc1", None, &[("g1", &[]), ("a1", &[&translates])]).await;
-    let two =
-        Datacenter::start("dc2", Some(&one), &[("g2", &[]), ("a2", &["-wan-advertise=192.0.2.7"])]).await;
-    register(two.http(), "web-1", "10.2.0.1").await;
+    let translates = Agent::named("a1").config(&json!({"translate_wan_addrs": true}));
+    let one = Datacenter::of("dc1", None, [Agent::named("g1"), translates]).await;
+    let advertises = Agent::named("a2").arg("-wan-advertise=192.0.2.7");
+    let two = Datacenter::of("dc2", Some(&one), [Agent::named("g2"), advertises]).await;
+    register_web(&two, "web-1", "10.2.0.1").await;
     for (agent, node, service) in [(0, "127.0.0.1", "10.2.0.1"), (1, "192.0.2.7", "192.0.2.9")] {
         let agent = &one.agents[agent];
-        let found = until(http(agent), WEB, |it| it.status == 200 && it.text() != "[]").await.json();
+        let found = agent.get(WEB).until_async(|it| it.status == 200 && it.text() != "[]").await.json();
         assert_eq!(
             (&found[0]["Node"]["Address"], &found[0]["Service"]["Address"]),
             (&json!(node), &json!(service))
@@ -190,7 +195,7 @@ async fn wan_addresses_are_shown_to_those_who_translate() {
         );
     }
     let query = r#"{"Name": "near-web", "Service": {"Service": "web"}}"#;
-    assert_eq!(send(http(&two.agents[0]), "POST", "/v1/query", &[], query).await.status, 200);
+    two.agents[0].post("/v1/query", query).await.ok();
     for (path, node, service, port) in [
         ("catalog/service/web", "/0/Address", "/0/ServiceAddress", "/0/ServicePort"),
         ("catalog/node/a2", "/Node/Address", "/Services/web-1/Address", "/Services/web-1/Port"),
@@ -202,12 +207,32 @@ async fn wan_addresses_are_shown_to_those_who_translate() {
         ),
     ] {
         let found =
-            until(http(&one.agents[1]), &format!("/v1/{path}?dc=dc2"), |it| it.status == 200).await.json();
+            one.agents[1].get(&format!("/v1/{path}?dc=dc2")).until_async(|it| it.status == 200).await.json();
         let found = [node, service, port].map(|field| found.pointer(field).cloned());
         assert_eq!(json!(found), json!(["192.0.2.7", "192.0.2.9", 443]), "{path}");
     }
     // A local client cannot ask for them, and does not get them from the cache.
     let local =
-        until(http(&two.agents[0]), "/v1/catalog/service/web?wan-addresses", |it| it.status == 200).await;
+        two.agents[0].get("/v1/catalog/service/web?wan-addresses").until_async(|it| it.status == 200).await;
     assert_eq!(local.json()[0]["ServiceAddress"], "10.2.0.1");
+}
+
+#[tokio::test]
+async fn force_leave_over_rpc_removes_a_gateway_from_the_wan_pool() {
+    needs!(FULL_RUN);
+    let (one, mut two) = two().await;
+    let gateway = &one.agents[0];
+    let status = async || {
+        let pool = gateway.get("/v1/agent/members?wan=1").await.json();
+        let remote = pool.as_array().unwrap().iter().find(|it| it["Name"] == "g2.dc2");
+        remote.map(|it| it["Status"].as_u64().unwrap())
+    };
+    assert_eq!(status().await, Some(1), "it is alive");
+    two.agents.remove(0).shutdown(false).await;
+    until_async("the gateway is no longer alive", async || status().await != Some(1)).await;
+    assert!(status().await.is_some());
+
+    let client = Client::connect(&gateway.rpc().to_string(), None).await.unwrap();
+    client.force_leave("g2.dc2", true).await.unwrap();
+    until_async("the gateway is pruned", async || status().await.is_none()).await;
 }

@@ -3,8 +3,8 @@
 use serde_json::Value;
 use tidings::config::{Flags, resolve};
 
-use crate::support::datacenters::{Datacenter, WAN_KEY, http, until};
-use crate::support::web::get;
+use super::{Datacenter, WAN_KEY};
+use crate::kit::{Agent, Http as _};
 
 /// Waits until the doctor at the last agent has this finding; returns what it has seen.
 async fn finding(cluster: &Datacenter, trouble: &str, member: &str) -> String {
@@ -12,7 +12,7 @@ async fn finding(cluster: &Datacenter, trouble: &str, member: &str) -> String {
         let is_it = |it: &&Value| it["trouble"] == trouble && it["members"][0] == member;
         all["findings"].as_array()?.iter().find(is_it)?["seen"].as_str().map(str::to_owned)
     };
-    find(until(cluster.http(), "/v1/control/examine", |it| find(it.json()).is_some()).await.json()).unwrap()
+    find(cluster.get("/v1/control/examine").until_async(|it| find(it.json()).is_some()).await.json()).unwrap()
 }
 
 #[test]
@@ -39,41 +39,37 @@ fn settings_that_cannot_work_are_refused() {
 
 #[tokio::test]
 async fn a_gateway_with_another_key_stays_outside_and_is_named() {
-    let one = Datacenter::start("dc1", None, &[("g1", &[])]).await;
+    let one = Datacenter::named("dc1", None, ["g1"]).await;
     let other_key = "-wan-encrypt=ZmVkY2JhOTg3NjU0MzIxMA==";
-    let two = Datacenter::start("dc2", Some(&one), &[("g2", &[other_key]), ("a2", &[])]).await;
+    let two = Datacenter::with_keys("dc2", Some(&one), &[other_key], ["g2", "a2"].map(Agent::named)).await;
     let seen = finding(&two, "wan-join", &one.wan.to_string()).await;
     assert!(seen.contains("key"), "{seen}");
     for (cluster, other) in [(&one, "dc2"), (&two, "dc1")] {
-        let answer = get(cluster.http(), &format!("/v1/catalog/nodes?dc={other}")).await;
+        let answer = cluster.get(&format!("/v1/catalog/nodes?dc={other}")).await;
         assert_eq!((answer.status, answer.text().as_str()), (500, "No path to datacenter"));
     }
     // During a rotation a gateway has both.
-    let three = Datacenter::start("dc3", Some(&one), &[("g3", &[WAN_KEY, other_key])]).await;
+    let three = Datacenter::with_keys("dc3", Some(&one), &[WAN_KEY, other_key], [Agent::named("g3")]).await;
     three.wait_for(&["dc1"]).await;
 }
 
 #[tokio::test]
 async fn a_name_that_two_clusters_claim_belongs_to_most_of_its_gateways() {
-    let one = Datacenter::start("dc1", None, &[("g1", &[]), ("a1", &[])]).await;
-    let mut two = Datacenter::start("dc2", Some(&one), &[("g2", &[])]).await;
-    let _twin = Datacenter::start("dc2", Some(&one), &[("twin", &[])]).await;
+    let one = Datacenter::named("dc1", None, ["g1", "a1"]).await;
+    let mut two = Datacenter::named("dc2", Some(&one), ["g2"]).await;
+    let _twin = Datacenter::named("dc2", Some(&one), ["twin"]).await;
     finding(&two, "datacenter-name", "twin.dc2").await;
     finding(&one, "datacenter-name", "dc2").await;
     let refused =
-        until(one.http(), "/v1/catalog/nodes?dc=dc2", |it| it.text().contains("several clusters")).await;
+        one.get("/v1/catalog/nodes?dc=dc2").until_async(|it| it.text().contains("several clusters")).await;
     assert!(refused.text().starts_with(r#"No path to datacenter: several clusters are named "dc2""#));
 
     // It finds the pool through the gateway at home.
-    let second = Datacenter::start("dc2", None, &[("h2", &[])]).await.agents.remove(0);
-    second
-        .control()
-        .join(vec![two.agents[0].control().node().local_addr().to_string()], false)
-        .await
-        .unwrap();
+    let second = Datacenter::named("dc2", None, ["h2"]).await.agents.remove(0);
+    second.join(two.agents[0].gossip()).await;
     two.agents.push(second);
     for agent in &one.agents {
-        let nodes = until(http(agent), "/v1/catalog/nodes?dc=dc2", |it| it.text().contains("h2")).await;
+        let nodes = agent.get("/v1/catalog/nodes?dc=dc2").until_async(|it| it.text().contains("h2")).await;
         assert!(!nodes.text().contains("twin"));
     }
 }

@@ -1,3 +1,0 @@
-//! The `datacenters` tests that need other programs, root or long timers.
-
-mod border;
