@@ -3,9 +3,9 @@
 use Expected::{Finds, Rejected};
 use serde_json::{Value, json};
 
-use super::{alpha, create, nodes, post, register_node};
-use crate::support::datacenters::{Datacenter, http, until};
-use crate::support::web::{get, put};
+use super::{create, nodes, register_node};
+use crate::datacenters::Datacenter;
+use crate::kit::{Agent, Http as _};
 
 enum Expected {
     /// The query finds the instances on these nodes.
@@ -89,17 +89,16 @@ const PARAMETERS: [(&str, Expected); 8] = [
 
 #[tokio::test]
 async fn every_field_and_parameter_works_or_is_rejected_by_name() {
-    let agent = alpha().await;
-    let addr = http(&agent);
+    let agent = Agent::named("alpha").dns().start_in_process().await;
     for status in ["passing", "warning", "critical"] {
         let body = json!({
             "Node": status, "Address": "192.0.2.1", "NodeMeta": {"is": status},
             "Service": {"Service": "web", "Tags": [status], "Meta": {"is": status}},
             "Check": {"CheckID": "c", "Name": "c", "Status": status},
         });
-        assert_eq!(put(addr, "/v1/catalog/register", &body.to_string()).await.status, 200);
+        agent.put("/v1/catalog/register", &body).await.ok();
     }
-    until(addr, "/v1/health/service/web", |it| it.json().as_array().unwrap().len() == 3).await;
+    agent.get("/v1/health/service/web").until_async(|it| it.json().as_array().unwrap().len() == 3).await;
     let check = |what: &str, response, expected| match expected {
         Finds(expected) => {
             let mut found = nodes(&response);
@@ -119,47 +118,45 @@ async fn every_field_and_parameter_works_or_is_rejected_by_name() {
         let mut query = plain.clone();
         *pointer.split('/').skip(1).fold(&mut query, |object, name| &mut object[name]) = value;
         let response = match expected {
-            Finds(_) => get(addr, &format!("{}/execute", create(addr, &query).await)).await,
-            Rejected(..) => post(addr, &query).await,
+            Finds(_) => agent.get(&format!("{}/execute", create(&agent, &query).await)).await,
+            Rejected(..) => agent.post("/v1/query", &query).await,
         };
         check(pointer, response, expected);
     }
-    let path = create(addr, &plain).await;
+    let path = create(&agent, &plain).await;
     for (parameters, expected) in PARAMETERS {
-        check(parameters, get(addr, &format!("{path}/execute?{parameters}")).await, expected);
+        check(parameters, agent.get(&format!("{path}/execute?{parameters}")).await, expected);
     }
     let misspelled = json!({"Service": {"Service": "web", "OnlyPasing": true}});
-    assert_eq!(put(addr, &path, &misspelled.to_string()).await.status, 400);
-    let read = get(addr, &path).await.json();
-    assert_eq!(put(addr, &path, &read[0].to_string()).await.status, 200);
+    agent.put(&path, &misspelled).await.has_status(400);
+    let read = agent.get(&path).await.json();
+    agent.put(&path, &read[0]).await.ok();
 }
 
 #[tokio::test]
 async fn failover_targets_and_remote_parameters_work_across_datacenters() {
-    let one = Datacenter::start("dc1", None, &[("g1", &[])]).await;
-    let two = Datacenter::start("dc2", Some(&one), &[("g2", &[])]).await;
+    let one = Datacenter::named("dc1", None, ["g1"]).await;
+    let two = Datacenter::named("dc2", Some(&one), ["g2"]).await;
     one.wait_for(&["dc2"]).await;
     for node in ["a", "b", "c"] {
-        register_node(two.http(), node, "192.0.2.1", "web").await;
+        register_node(&two, node, "192.0.2.1", "web").await;
     }
     let targets = json!([{"Datacenter": "dc9", "Peer": ""}, {"Datacenter": "${name.suffix}"}]);
     let service = json!({"Service": "web", "Failover": {"Targets": targets}});
-    create(
-        one.http(),
-        &json!({"Name": "in-", "Template": {"Type": "name_prefix_match"}, "Service": service}),
-    )
-    .await;
-    let found = until(one.http(), "/v1/query/in-dc2/execute", |it| nodes(it).len() == 3).await.json();
+    create(&one, &json!({"Name": "in-", "Template": {"Type": "name_prefix_match"}, "Service": service}))
+        .await;
+    let found = one.get("/v1/query/in-dc2/execute").until_async(|it| nodes(it).len() == 3).await.json();
     assert_eq!((&found["Datacenter"], &found["Failovers"]), (&json!("dc2"), &json!(1)));
     assert_eq!(
-        get(one.http(), "/v1/query/in-dc2/explain").await.json()["Query"]["Service"]["Failover"],
+        one.get("/v1/query/in-dc2/explain").await.json()["Query"]["Service"]["Failover"],
         json!({"NearestN": 0, "Datacenters": null, "Targets": [{"Datacenter": "dc9"}, {"Datacenter": "dc2"}]})
     );
 
-    create(two.http(), &json!({"Name": "there", "Service": {"Service": "web"}})).await;
-    let remote =
-        async |rest: &str| until(one.http(), &format!("/v1/query/there/{rest}"), |it| it.status == 200).await;
-    let explained = get(one.http(), "/v1/query/there/explain?dc=dc2").await;
+    create(&two, &json!({"Name": "there", "Service": {"Service": "web"}})).await;
+    let remote = async |rest: &str| {
+        one.get(&format!("/v1/query/there/{rest}")).until_async(|it| it.status == 200).await
+    };
+    let explained = one.get("/v1/query/there/explain?dc=dc2").await;
     assert!(
         explained.status == 400 && explained.text().contains("cannot be forwarded to another datacenter")
     );
@@ -171,22 +168,22 @@ async fn failover_targets_and_remote_parameters_work_across_datacenters() {
 
 #[tokio::test]
 async fn a_template_expands_only_up_to_a_limit() {
-    let agent = alpha().await;
-    let addr = http(&agent);
+    let agent = Agent::named("alpha").dns().start_in_process().await;
     let kind = "name_prefix_match";
     let service = json!({"Service": "web", "Tags": vec!["${name.full}".repeat(10); 100]});
-    create(addr, &json!({"Name": "t", "Template": {"Type": kind}, "Service": service})).await;
+    create(&agent, &json!({"Name": "t", "Template": {"Type": kind}, "Service": service})).await;
     create(
-        addr,
+        &agent,
         &json!({"Name": "r", "Template": {"Type": kind, "Regexp": "."}, "Service": {"Service": "a"}}),
     )
     .await;
-    assert_eq!(get(addr, &format!("/v1/query/{}/explain", "t".repeat(60))).await.status, 200);
+    agent.get(&format!("/v1/query/{}/explain", "t".repeat(60))).await.ok();
     for (name, expected) in [("t".repeat(70), "more than 64 KiB"), ("r".repeat(1025), "at most 1024 bytes")] {
-        let response = get(addr, &format!("/v1/query/{name}/execute")).await;
+        let response = agent.get(&format!("/v1/query/{name}/execute")).await;
         assert!(response.status == 500 && response.text().contains(expected), "{}", response.text());
     }
-    let response =
-        post(addr, &json!({"Name": "n".repeat(70), "Template": {"Type": kind}, "Service": service})).await;
+    let response = agent
+        .post("/v1/query", json!({"Name": "n".repeat(70), "Template": {"Type": kind}, "Service": service}))
+        .await;
     assert!(response.text().contains("more than 64 KiB"), "{}", response.text());
 }

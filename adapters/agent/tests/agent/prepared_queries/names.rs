@@ -2,20 +2,18 @@
 
 use serde_json::json;
 
-use super::{alpha, create, register_node};
-use crate::datacenters::dig;
+use super::{create, register_node};
+use crate::datacenters::{Datacenter, dig};
 use crate::dns::client::Question;
-use crate::support::datacenters::{Datacenter, http};
-use crate::support::dns::client::dns;
+use crate::kit::Agent;
 
 #[tokio::test]
 async fn a_query_has_a_name_in_the_format_of_rfc_2782() {
-    let agent = alpha().await;
-    let addr = http(&agent);
-    register_node(addr, "one", "192.0.2.1", "web").await;
-    register_node(addr, "two", "192.0.2.2", "db").await;
+    let agent = Agent::named("alpha").dns().start_in_process().await;
+    register_node(&agent, "one", "192.0.2.1", "web").await;
+    register_node(&agent, "two", "192.0.2.2", "db").await;
     for (name, service) in [("web", "web"), ("a.b", "web"), ("old", "web"), ("_old._tcp", "db")] {
-        create(addr, &json!({"Name": name, "Service": {"Service": service}})).await;
+        create(&agent, &json!({"Name": name, "Service": {"Service": service}})).await;
     }
     for (name, node) in
         [("_web._tcp", "one"), ("_WEB._udp", "one"), ("_a.b._tcp", "one"), ("_old._tcp", "two")]
@@ -30,9 +28,9 @@ async fn a_query_has_a_name_in_the_format_of_rfc_2782() {
 
 #[tokio::test]
 async fn names_of_peers_namespaces_and_the_mesh_never_return_local_instances() {
-    let agent = alpha().await;
-    register_node(http(&agent), "web", "192.0.2.1", "web").await;
-    create(http(&agent), &json!({"Name": "web", "Service": {"Service": "web"}})).await;
+    let agent = Agent::named("alpha").dns().start_in_process().await;
+    register_node(&agent, "web", "192.0.2.1", "web").await;
+    create(&agent, &json!({"Name": "web", "Service": {"Service": "web"}})).await;
     for name in ["web.service", "_web._tcp.service", "_web._tcp", "web.node", "web.query"] {
         for scope in ["dc1", "dc1.dc", "default.ns", "default.ap", "default.ns.default.ap.dc1.dc"] {
             assert_eq!(dig(&agent, &format!("{name}.{scope}.consul")).await.1.len(), 1, "{name}.{scope}");
@@ -65,16 +63,15 @@ async fn names_of_peers_namespaces_and_the_mesh_never_return_local_instances() {
 
 #[tokio::test]
 async fn every_kind_of_name_in_the_zone_is_followed_as_an_address() {
-    let one = Datacenter::start("dc1", None, &[("g1", &[])]).await;
-    let two = Datacenter::start("dc2", Some(&one), &[("g2", &[])]).await;
+    let one = Datacenter::named("dc1", None, ["g1"]).await;
+    let two = Datacenter::named("dc2", Some(&one), ["g2"]).await;
     one.wait_for(&["dc2"]).await;
     for (datacenter, address) in [(&one, "192.0.2.1"), (&two, "192.0.2.2")] {
-        register_node(datacenter.http(), "host", address, "web").await;
-        create(datacenter.http(), &json!({"Name": "q", "Service": {"Service": "web"}})).await;
+        register_node(datacenter, "host", address, "web").await;
+        create(datacenter, &json!({"Name": "q", "Service": {"Service": "web"}})).await;
     }
     let kind = json!({"Type": "name_prefix_match"});
-    create(one.http(), &json!({"Name": "via-", "Template": kind, "Service": {"Service": "${name.suffix}"}}))
-        .await;
+    create(&one, &json!({"Name": "via-", "Template": kind, "Service": {"Service": "${name.suffix}"}})).await;
     let cases = [
         ("query", "q.query.consul", Some("192.0.2.1")),
         ("rfc", "_q._tcp.query.dc1.consul", Some("192.0.2.1")),
@@ -90,12 +87,12 @@ async fn every_kind_of_name_in_the_zone_is_followed_as_an_address() {
     ];
     let agent = &one.agents[0];
     for (name, address, expected) in cases {
-        register_node(one.http(), name, address, name).await;
+        register_node(&one, name, address, name).await;
         for owner in [format!("{name}.service"), format!("{name}.node"), format!("via-{name}.query")] {
             let records = Vec::from_iter(expected.map(|addr| format!("{owner}.consul. 0 IN A {addr}")));
             assert_eq!(dig(agent, &format!("{owner}.consul")).await, ("NOERROR", records), "{owner}");
         }
-        let srv = Question::of(&[&format!("{name}.service.consul"), "SRV"]).send(dns(agent)).await;
+        let srv = Question::of(&[&format!("{name}.service.consul"), "SRV"]).send(agent.dns()).await;
         assert_eq!(
             srv.additionals(),
             Vec::from_iter(expected.map(|addr| format!("{address}. 0 IN A {addr}")))

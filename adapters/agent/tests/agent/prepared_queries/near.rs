@@ -1,43 +1,39 @@
 //! Sorting by distance from the agent and from the client.
 
-use std::net::SocketAddr;
-
 use hickory_proto::op::Message;
 use hickory_proto::rr::rdata::opt::{EdnsCode, EdnsOption};
 use serde_json::json;
-use tidings_test_support::loopback::many_ips_or_skip;
 use tokio::net::UdpSocket;
 
-use super::{alpha, create, nodes, register_node};
-use crate::dns::client::{Question, TIMEOUT};
-use crate::support::datacenters::{http, register, until};
-use crate::support::dns::client::dns;
-use crate::support::web::{get, put, send};
+use super::{create, nodes, register_node};
+use crate::datacenters::register_web;
+use crate::dns::client::Question;
+use crate::kit::wait::TIMEOUT;
+use crate::kit::{Agent, Http as _, InProcessAgent, needs};
 
 /// Registers a node with the service `web`, at a coordinate `x` seconds from the origin.
-async fn place(addr: SocketAddr, node: &str, address: &str, x: f64, height: f64) {
-    register_node(addr, node, address, "web").await;
+async fn place(agent: &InProcessAgent, node: &str, address: &str, x: f64, height: f64) {
+    register_node(agent, node, address, "web").await;
     let coordinate =
         json!({"Vec": [x, 0, 0, 0, 0, 0, 0, 0], "Error": 1.5, "Adjustment": 0, "Height": height});
-    let body = json!({"Node": node, "Coord": coordinate}).to_string();
-    assert_eq!(put(addr, "/v1/coordinate/update", &body).await.status, 200);
+    let body = json!({"Node": node, "Coord": coordinate});
+    agent.put("/v1/coordinate/update", &body).await.ok();
 }
 
 #[tokio::test]
 async fn the_origin_comes_before_a_node_with_a_lower_estimate() {
-    let agent = alpha().await;
-    let addr = http(&agent);
-    register(addr, "web-1", "10.1.0.1").await;
+    let agent = Agent::named("alpha").dns().start_in_process().await;
+    register_web(&agent, "web-1", "10.1.0.1").await;
     // A lone agent is at the origin with a height of 10 µs, so its estimate is 20 µs to itself and 10 µs to `a-flat`.
-    place(addr, "a-flat", "192.0.2.1", 0.0, 0.0).await;
-    place(addr, "tall", "192.0.2.2", 0.0, 0.5).await;
-    create(addr, &json!({"Name": "q", "Service": {"Service": "web", "Near": "_agent"}})).await;
-    let found = until(addr, "/v1/query/q/execute", |it| nodes(it).len() == 3).await;
+    place(&agent, "a-flat", "192.0.2.1", 0.0, 0.0).await;
+    place(&agent, "tall", "192.0.2.2", 0.0, 0.5).await;
+    create(&agent, &json!({"Name": "q", "Service": {"Service": "web", "Near": "_agent"}})).await;
+    let found = agent.get("/v1/query/q/execute").until_async(|it| nodes(it).len() == 3).await;
     assert_eq!(nodes(&found), ["alpha", "a-flat", "tall"]);
     for (near, first) in [("_agent", "alpha"), ("tall", "tall")] {
         for path in ["catalog/nodes", "catalog/service/web"] {
             assert_eq!(
-                get(addr, &format!("/v1/{path}?near={near}")).await.json()[0]["Node"],
+                agent.get(&format!("/v1/{path}?near={near}")).await.json()[0]["Node"],
                 first,
                 "{path}"
             );
@@ -47,19 +43,16 @@ async fn the_origin_comes_before_a_node_with_a_lower_estimate() {
 
 #[tokio::test]
 async fn instances_are_sorted_by_distance_from_the_client() {
-    if !many_ips_or_skip() {
-        return;
-    }
-    let agent = alpha().await;
-    let addr = http(&agent);
+    needs!(MANY_IPS);
+    let agent = Agent::named("alpha").dns().start_in_process().await;
     for (node, address, x) in [("a", "192.0.2.1", 0.1), ("b", "127.0.0.2", 0.5), ("c", "10.7.0.3", 0.6)] {
-        place(addr, node, address, x, 1e-5).await;
+        place(&agent, node, address, x, 1e-5).await;
     }
-    create(addr, &json!({"Name": "q", "Service": {"Service": "web", "Near": "_ip"}})).await;
-    create(addr, &json!({"Name": "any", "Service": {"Service": "web"}})).await;
+    create(&agent, &json!({"Name": "q", "Service": {"Service": "web", "Near": "_ip"}})).await;
+    create(&agent, &json!({"Name": "any", "Service": {"Service": "web"}})).await;
     let addresses = async |client: &str, words: &[&str]| {
         let socket = UdpSocket::bind((client, 0)).await.unwrap();
-        socket.send_to(&Question::of(words).bytes(), dns(&agent)).await.unwrap();
+        socket.send_to(&Question::of(words).bytes(), agent.dns()).await.unwrap();
         let mut response = [0; 1232];
         let len = tokio::time::timeout(TIMEOUT, socket.recv(&mut response)).await.unwrap().unwrap();
         let answers = Message::from_vec(&response[..len]).unwrap().answers;
@@ -67,9 +60,9 @@ async fn instances_are_sorted_by_distance_from_the_client() {
     };
     // A shuffled list is in the right order once in six times.
     for _ in 0..4 {
-        assert_eq!(nodes(&get(addr, "/v1/query/q/execute").await), ["a", "b", "c"], "from the agent's host");
+        assert_eq!(nodes(&agent.get("/v1/query/q/execute").await), ["a", "b", "c"], "from the agent's host");
         for path in ["/v1/query/q/execute", "/v1/query/any/execute?near=_ip"] {
-            let proxied = send(addr, "GET", path, &[("X-Forwarded-For", "10.7.0.3, 192.0.2.1")], "").await;
+            let proxied = agent.get(path).header("X-Forwarded-For", "10.7.0.3, 192.0.2.1").await;
             assert_eq!(nodes(&proxied), ["c", "b", "a"], "{path}");
         }
         assert_eq!(addresses("127.0.0.2", &["q.query.consul"]).await, ["127.0.0.2", "10.7.0.3", "192.0.2.1"]);
@@ -80,16 +73,15 @@ async fn instances_are_sorted_by_distance_from_the_client() {
 
 #[tokio::test]
 async fn the_scope_of_a_client_subnet_is_0_unless_the_answer_depends_on_it() {
-    let agent = alpha().await;
-    let addr = http(&agent);
-    place(addr, "a", "10.7.0.3", 0.1, 1e-5).await;
+    let agent = Agent::named("alpha").dns().start_in_process().await;
+    place(&agent, "a", "10.7.0.3", 0.1, 1e-5).await;
     for (name, service, near) in
         [("near", "web", "_ip"), ("agent", "web", "_agent"), ("any", "web", ""), ("empty", "gone", "_ip")]
     {
-        create(addr, &json!({"Name": name, "Service": {"Service": service, "Near": near}})).await;
+        create(&agent, &json!({"Name": name, "Service": {"Service": service, "Near": near}})).await;
     }
-    let alias = json!({"Name": "alias", "Address": "near.query.consul"}).to_string();
-    assert_eq!(send(addr, "PUT", "/v1/agent/service/register", &[], &alias).await.status, 200);
+    let alias = json!({"Name": "alias", "Address": "near.query.consul"});
+    agent.put("/v1/agent/service/register", &alias).await.ok();
     for (name, scope) in [
         ("near.query", 8),
         ("alias.service", 8),
@@ -101,7 +93,7 @@ async fn the_scope_of_a_client_subnet_is_0_unless_the_answer_depends_on_it() {
         ("a.node", 0),
     ] {
         let question = Question::of(&[&format!("{name}.consul"), "+subnet=10.0.0.0/8"]);
-        let edns = question.send(dns(&agent)).await.message.edns.unwrap();
+        let edns = question.send(agent.dns()).await.message.edns.unwrap();
         let Some(EdnsOption::Subnet(subnet)) = edns.option(EdnsCode::Subnet) else {
             panic!("{name}: {edns:?}")
         };

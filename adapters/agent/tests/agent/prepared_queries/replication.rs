@@ -1,17 +1,13 @@
 //! A change to one query costs the same no matter how many queries there are.
 
 use std::fs;
-use std::time::Duration;
 
 use serde_json::{Value, json};
-use tidings::start::Agent;
 use tidings_core::wire::msgpack::{Dialect, Writer};
 
 use super::create;
-use crate::support::datacenters::{http, until};
-use crate::support::dns::client::spec;
-use crate::support::web::{get, put, send};
-use crate::support::{agent, cluster};
+use crate::kit::wait::TIMEOUT;
+use crate::kit::{Agent, Cluster, Http as _, InProcessAgent};
 
 /// About 120 KB as JSON.
 const COUNT: usize = 300;
@@ -21,7 +17,7 @@ fn query(name: &str) -> Value {
 }
 
 /// Requests the queries from the store host `s` as version 0.2.0 does.
-async fn fetch_like_0_2_0(member: &Agent) -> Value {
+async fn fetch_like_0_2_0(member: &InProcessAgent) -> Value {
     let mut request = Vec::new();
     Writer::new(&mut request, Dialect::Gossip)
         .map(2)
@@ -29,32 +25,31 @@ async fn fetch_like_0_2_0(member: &Agent) -> Value {
         .str("GET")
         .str("Path")
         .str("/member/store/queries");
-    let response = member.control().node().ask_member("s", request, Duration::from_secs(60)).await.unwrap();
+    let response = member.control().node().ask_member("s", request, TIMEOUT).await.unwrap();
     let response = rmpv::decode::read_value(&mut &response.whole().await.unwrap()[..]).unwrap();
     serde_json::from_slice(response["Body"].as_slice().unwrap()).unwrap()
 }
 
 #[tokio::test]
 async fn a_change_transfers_and_writes_only_one_query() {
-    let dirs = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
+    let dir = tempfile::tempdir().unwrap();
     let seed = (0..COUNT)
         .map(|n| json!({"ID": format!("id{n}"), "Name": format!("q{n}"), "Service": {"Service": "web"}}));
-    fs::write(dirs[0].path().join("queries.json"), Value::from_iter(seed).to_string()).unwrap();
-    let [host, member] = [0, 1].map(|nth| format!("-data-dir={}", dirs[nth].path().display()));
-    let specs = [spec("s", "127.0.0.1", &["-store", &host]), spec("a", "127.0.0.1", &[&member])];
-    let agents = cluster(&specs).await.agents;
-    let (s, a) = (http(&agents[0]), http(&agents[1]));
-    until(a, "/v1/query", |it| it.json().as_array().unwrap().len() == COUNT).await;
+    let host = Agent::named("s").dns().store().file("s/queries.json", Value::from_iter(seed).to_string());
+    let member = Agent::named("a").dns().data_dir().dir(&dir);
+    let agents = Cluster::of([host, member.clone()]).start_in_process().await.agents;
+    let (s, a) = (&agents[0], &agents[1]);
+    a.get("/v1/query").until_async(|it| it.json().as_array().unwrap().len() == COUNT).await;
     // When a write through the member returns, both agents have saved everything before it.
-    assert_eq!(put(a, "/v1/query/id0", &query("first").to_string()).await.status, 200);
+    a.put("/v1/query/id0", query("first")).await.ok();
 
-    let received = async || agents[1].control().node().metrics().await.unwrap().stream_bytes_in;
-    let lists = || dirs.each_ref().map(|dir| fs::read(dir.path().join("shared-queries.json")).unwrap());
+    let received = async || a.control().node().metrics().await.unwrap().stream_bytes_in;
+    let lists = || [s, a].map(|it| fs::read(it.dir().join(&it.name).join("shared-queries.json")).unwrap());
     let (bytes_before, mut versions) = (received().await, vec![lists()]);
-    assert_eq!(put(s, "/v1/query/id1", &query("renamed").to_string()).await.status, 200);
-    until(a, "/v1/query/renamed/explain", |it| it.status == 200).await;
-    assert_eq!(send(s, "DELETE", "/v1/query/id2", &[], "").await.status, 200);
-    until(a, "/v1/query/q2/explain", |it| it.status == 404).await;
+    s.put("/v1/query/id1", query("renamed")).await.ok();
+    a.get("/v1/query/renamed/explain").until_async(|it| it.status == 200).await;
+    s.delete("/v1/query/id2").await.ok();
+    a.get("/v1/query/q2/explain").until_async(|it| it.status == 404).await;
     let mut with_targets = query("new");
     with_targets["Service"]["Failover"] = json!({"Targets": [{"Datacenter": "dc2"}]});
     create(a, &with_targets).await;
@@ -63,7 +58,7 @@ async fn a_change_transfers_and_writes_only_one_query() {
     // A list is rewritten when its log has grown as long as the list, which may be due at one of these changes.
     for name in ["second", "third"] {
         versions.push(lists());
-        assert_eq!(put(a, "/v1/query/id0", &query(name).to_string()).await.status, 200);
+        a.put("/v1/query/id0", query(name)).await.ok();
     }
     versions.push(lists());
     for nth in [0, 1] {
@@ -71,17 +66,17 @@ async fn a_change_transfers_and_writes_only_one_query() {
     }
 
     // An agent of version 0.2.0 gets every query, and finds the failover targets where it looks for them.
-    let all = fetch_like_0_2_0(&agents[1]).await;
+    let all = fetch_like_0_2_0(a).await;
     let queries = all["Queries"].as_array().unwrap();
     assert!(queries.len() == COUNT && all["Version"].is_string());
     let new = queries.iter().find(|query| query["Name"] == "new").unwrap();
     assert_eq!(new["Service"]["Failover"]["Datacenters"], json!(["dc2"]));
 
-    let expected = get(s, "/v1/query").await.json();
-    assert!(get(a, "/v1/query").await.json() == expected);
+    let expected = s.get("/v1/query").await.json();
+    assert!(a.get("/v1/query").await.json() == expected);
     for agent in agents {
         agent.shutdown(false).await;
     }
-    let alone = agent(&specs[1]).await;
-    assert!(get(http(&alone), "/v1/query").await.json() == expected, "after a restart without the store");
+    let alone = member.start_in_process().await;
+    assert!(alone.get("/v1/query").await.json() == expected, "after a restart without the store");
 }
