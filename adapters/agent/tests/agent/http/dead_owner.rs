@@ -2,28 +2,21 @@
 
 use std::cell::Cell;
 use std::net::SocketAddr;
-use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use tidings_test_support::wait::until;
 
-use super::write_back::{get, put, registration};
-use crate::support::cluster::agents::Agent;
-use crate::support::web::{attempt, request};
+use super::write_back::registration;
+use crate::kit::{Agent, Cluster, Http as _, tidings, wait};
 
 const REGISTER: &str = "/v1/catalog/register";
 const DEREGISTER: &str = "/v1/catalog/deregister";
 
 /// The agents `new`, `other` and `old`. Each defines an instance of `db` whose tags clients may change.
-fn cluster(dir: &Path) -> [Agent; 3] {
+fn cluster() -> Vec<Agent> {
     let service = json!({"name": "db", "tags": ["standby"], "enable_tag_override": true});
-    std::fs::write(dir.join("db.json"), json!({ "service": service }).to_string()).unwrap();
-    let flags = ["-config-file=db.json"];
-    let new = Agent::start(dir, "new", &flags, &[]);
-    let [other, old] = ["other", "old"].map(|name| Agent::start(dir, name, &flags, &[&new]));
-    let agents = [new, other, old];
+    let agent = |name| Agent::named(name).data_dir().config(&json!({ "service": service }));
+    let agents = Cluster::of(["new", "other", "old"].map(agent)).start_joining().agents;
     wait_for_all(&agents, "db", "Node", &["new", "old", "other"]);
     agents
 }
@@ -44,25 +37,22 @@ fn path_of(lookup: &str) -> String {
 #[track_caller]
 fn wait_for_all(agents: &[Agent], lookup: &str, field: &str, expected: &[&str]) {
     for agent in agents {
-        until(&format!("{lookup} is {expected:?}"), || {
-            let response = request(agent.http, "GET", &path_of(lookup), "");
-            response.status == 200 && nodes(&response.json(), field) == expected
-        });
+        agent.get(&path_of(lookup)).until(|it| it.status == 200 && nodes(&it.json(), field) == expected);
     }
 }
 
 /// Kills `old`, and waits until the others have noticed.
-fn kill_old(agents: &mut [Agent; 3]) {
+fn kill_old(agents: &mut [Agent]) {
     agents[2].kill();
     wait_for_all(&agents[..2], "db", "Node", &["new", "other"]);
 }
 
 /// Starts `old` again. Until every agent offers its instance of `db`, no agent may respond with anything but `expected`.
 #[tokio::main(flavor = "current_thread")]
-async fn restart_old_and_watch(agents: &mut [Agent; 3], lookup: &str, field: &str, expected: &str) {
-    let (addrs, is_back) = (agents.each_ref().map(|it| it.http), Cell::new(0));
+async fn restart_old_and_watch(agents: &mut [Agent], lookup: &str, field: &str, expected: &str) {
+    let (addrs, is_back) = ([0, 1, 2].map(|index| agents[index].http()), Cell::new(0));
     let read = async |addr: SocketAddr, lookup: &str, field: &str| {
-        let response = attempt(addr, "GET", &path_of(lookup), "", Duration::from_secs(10)).await;
+        let response = addr.get(&path_of(lookup)).attempt(Duration::from_secs(10)).await;
         response.ok().filter(|it| it.status == 200).map(|it| nodes(&it.json(), field))
     };
     let watch = async |addr| {
@@ -79,14 +69,14 @@ async fn restart_old_and_watch(agents: &mut [Agent; 3], lookup: &str, field: &st
             responses += 1;
         }
     };
-    agents[2].server.start();
+    agents[2].spawn();
     let all = async { tokio::join!(watch(addrs[0]), watch(addrs[1]), watch(addrs[2])) };
-    tokio::time::timeout(tidings_test_support::wait::TIMEOUT, all).await.expect("the agent is back");
+    tokio::time::timeout(wait::TIMEOUT, all).await.expect("the agent is back");
 }
 
 /// The registration that gives the instance on `node` this tag.
 fn tagged(addr: SocketAddr, node: &str, tag: &str) -> Value {
-    let all = get(addr, "/v1/health/service/db");
+    let all = addr.get("/v1/health/service/db").send().json();
     let mut body =
         registration(all.as_array().unwrap().iter().find(|it| it["Node"]["Node"] == node).unwrap());
     body["Service"]["Tags"] = json!([tag]);
@@ -95,81 +85,72 @@ fn tagged(addr: SocketAddr, node: &str, tag: &str) -> Value {
 
 #[test]
 fn the_procedure_in_the_error_keeps_a_dead_primary_from_returning() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut agents = cluster(dir.path());
-    let addr = agents[0].http;
-    put(addr, REGISTER, &tagged(addr, "old", "primary"));
-    put(agents[2].http, "/v1/agent/service/register", &json!({"ID": "extra", "Name": "extra"}));
+    let mut agents = cluster();
+    let addr = agents[0].http();
+    addr.put(REGISTER, tagged(addr, "old", "primary")).send().ok();
+    agents[2].put("/v1/agent/service/register", json!({"ID": "extra", "Name": "extra"})).send().ok();
     wait_for_all(&agents, "db?tag=primary", "Node", &["old"]);
     wait_for_all(&agents, "extra", "Node", &["old"]);
     kill_old(&mut agents);
 
     let removal = json!({"Node": "old", "ServiceID": "extra"});
     for (path, body) in [(REGISTER, tagged(addr, "old", "standby")), (DEREGISTER, removal)] {
-        let response = request(addr, "PUT", path, &body.to_string());
+        let response = addr.put(path, &body).send();
         let (status, text) = (response.status, response.text());
         let names_steps =
             text.contains("`tidings force-leave -prune old`") && text.contains("delete registrations.log");
         assert!(status == 500 && names_steps, "{status} {text}");
     }
-    let agent = format!("-http-addr={addr}");
-    let force_leave =
-        Command::new(env!("CARGO_BIN_EXE_tidings")).args(["force-leave", "-prune", &agent, "old"]).output();
-    assert!(force_leave.as_ref().unwrap().status.success(), "{force_leave:?}");
+    tidings(&format!("force-leave -prune -http-addr={addr} old")).succeeds();
     for agent in &agents[..2] {
-        until("the member is removed", || {
-            get(agent.http, "/v1/agent/members").as_array().unwrap().len() == 2
-        });
+        agent.get("/v1/agent/members").until(|it| it.json().as_array().unwrap().len() == 2);
     }
-    put(addr, REGISTER, &tagged(addr, "new", "primary"));
+    addr.put(REGISTER, tagged(addr, "new", "primary")).send().ok();
     wait_for_all(&agents[..2], "db?tag=primary", "Node", &["new"]);
-    std::fs::remove_file(dir.path().join("old/registrations.log")).unwrap();
+    std::fs::remove_file(agents[2].path("old/registrations.log")).unwrap();
 
     restart_old_and_watch(&mut agents, "db?tag=primary", "Node", "new");
     wait_for_all(&agents, "db?tag=standby", "Node", &["old", "other"]);
     for agent in &agents {
-        assert_eq!(get(agent.http, "/v1/catalog/service/extra"), json!([]));
+        assert_eq!(agent.get("/v1/catalog/service/extra").send().json(), json!([]));
     }
 }
 
 #[test]
 fn a_role_on_an_external_node_moves_while_its_owner_is_dead_and_stays_when_it_returns() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut agents = cluster(dir.path());
+    let mut agents = cluster();
     let role = |address: &str| json!({"Node": "db-primary", "Address": address, "Service": {"Service": "db-primary"}});
-    put(agents[2].http, REGISTER, &role("127.0.9.1"));
+    agents[2].put(REGISTER, role("127.0.9.1")).send().ok();
     wait_for_all(&agents, "db-primary", "Address", &["127.0.9.1"]);
     kill_old(&mut agents);
 
-    put(agents[0].http, REGISTER, &role("127.0.9.2"));
+    agents[0].put(REGISTER, role("127.0.9.2")).send().ok();
     wait_for_all(&agents[..2], "db-primary", "Address", &["127.0.9.2"]);
     restart_old_and_watch(&mut agents, "db-primary", "Address", "127.0.9.2");
 }
 
 #[test]
 fn an_instance_that_is_removed_from_an_external_node_does_not_return_with_the_dead_owner() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut agents = cluster(dir.path());
+    let mut agents = cluster();
     for id in ["removed", "kept"] {
         let body = json!({"Node": "rds", "Address": "127.0.9.1", "Service": {"ID": id, "Service": "rds"}});
-        put(agents[2].http, REGISTER, &body);
+        agents[2].put(REGISTER, &body).send().ok();
     }
     wait_for_all(&agents, "rds", "Node", &["rds", "rds"]);
     kill_old(&mut agents);
 
-    put(agents[0].http, DEREGISTER, &json!({"Node": "rds", "ServiceID": "removed"}));
+    agents[0].put(DEREGISTER, json!({"Node": "rds", "ServiceID": "removed"})).send().ok();
     wait_for_all(&agents[..2], "rds", "Node", &["rds"]);
     restart_old_and_watch(&mut agents, "rds", "Node", "rds");
     for agent in &agents {
-        assert_eq!(get(agent.http, "/v1/catalog/service/rds")[0]["ServiceID"], "kept");
+        assert_eq!(agent.get("/v1/catalog/service/rds").send().json()[0]["ServiceID"], "kept");
     }
 }
 
 #[test]
 fn a_transaction_removes_the_node_of_a_dead_agent() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut agents = cluster(dir.path());
+    let mut agents = cluster();
     kill_old(&mut agents);
-    put(agents[0].http, "/v1/txn", &json!([{"Node": {"Verb": "delete", "Node": {"Node": "old"}}}]));
-    until("the node is gone", || get(agents[1].http, "/v1/catalog/node/old").is_null());
+    agents[0].put("/v1/txn", json!([{"Node": {"Verb": "delete", "Node": {"Node": "old"}}}])).send().ok();
+    agents[1].get("/v1/catalog/node/old").until(|it| it.json().is_null());
 }

@@ -9,9 +9,10 @@ use tidings::web::Limits;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use crate::http::InProcessAgent;
-use crate::support::web::{get, parse, put, send, send_bytes};
-use crate::support::{Spec, agent};
+use super::ApiServer;
+use crate::kit::needs::CURL;
+use crate::kit::wait::TIMEOUT;
+use crate::kit::{Agent, Command, Http as _, Response};
 
 const REGISTER: &str = "/v1/agent/service/register";
 
@@ -22,7 +23,7 @@ const LIMITS: Limits =
 async fn held(addr: SocketAddr) -> TcpStream {
     let mut stream = TcpStream::connect(addr).await.unwrap();
     stream.write_all(b"GET /v1/agent/services HTTP/1.1\r\nHost: a\r\n\r\n").await.unwrap();
-    assert_eq!(parse(&stream.read_some().await).status, 200);
+    assert_eq!(Response::parse(&stream.read_some().await).status, 200);
     stream
 }
 
@@ -41,7 +42,7 @@ impl ReadSome for TcpStream {
 
 #[tokio::test]
 async fn a_stalled_client_is_disconnected() {
-    let agent = InProcessAgent::limited("alpha", "127.0.0.1:0", &[], LIMITS).await;
+    let agent = ApiServer::start(&[], LIMITS).await;
     let addr = agent.server.addr();
     // They begin and do not go on: their connections are closed, and give way to others.
     for begin in
@@ -82,7 +83,7 @@ async fn trickle(addr: SocketAddr, request: &str, piece: usize) -> Vec<u8> {
     });
     let mut answer = Vec::new();
     let reading = reader.read_to_end(&mut answer);
-    let _ = tokio::time::timeout(Duration::from_secs(60), reading).await.expect("it ends");
+    let _ = tokio::time::timeout(TIMEOUT, reading).await.expect("it ends");
     sending.abort();
     answer
 }
@@ -90,7 +91,7 @@ async fn trickle(addr: SocketAddr, request: &str, piece: usize) -> Vec<u8> {
 /// As on a slow line, where the whole takes longer than a client may pause.
 #[tokio::test]
 async fn a_slow_request_is_taken_as_long_as_bytes_arrive() {
-    let agent = InProcessAgent::limited("alpha", "127.0.0.1:0", &[], LIMITS).await;
+    let agent = ApiServer::start(&[], LIMITS).await;
     let addr = agent.server.addr();
     let body = json!({"Name": "web", "Tags": ["x".repeat(900)]}).to_string();
     let head = |length: usize, more: &str| {
@@ -98,11 +99,15 @@ async fn a_slow_request_is_taken_as_long_as_bytes_arrive() {
     };
     let begun = Instant::now();
     let answer = trickle(addr, &(head(body.len(), "") + &body), 30).await;
-    assert_eq!(parse(&answer).status, 200);
+    assert_eq!(Response::parse(&answer).status, 200);
     assert!(begun.elapsed() > 2 * LIMITS.read_time, "the test is too fast: {:?}", begun.elapsed());
     // The same for a long head.
     let line = format!("X-Padding: {}\r\n", "x".repeat(1000));
-    assert_eq!(parse(&trickle(addr, &(head(2, &line) + "{}"), 40).await).status, 400, "a name is missing");
+    assert_eq!(
+        Response::parse(&trickle(addr, &(head(2, &line) + "{}"), 40).await).status,
+        400,
+        "a name is missing"
+    );
     // Twenty bytes a second would go on for a minute.
     let begun = Instant::now();
     let answer = trickle(addr, &(head(body.len(), "") + &body), 1).await;
@@ -112,70 +117,52 @@ async fn a_slow_request_is_taken_as_long_as_bytes_arrive() {
 
 #[tokio::test]
 async fn an_idle_connection_gives_way_to_a_new_one() {
-    let agent = InProcessAgent::limited("alpha", "127.0.0.1:0", &[], LIMITS).await;
+    let agent = ApiServer::start(&[], LIMITS).await;
     let addr = agent.server.addr();
     let mut idle = [held(addr).await, held(addr).await, held(addr).await, held(addr).await];
     // A request may be on its way there.
-    let refused = get(addr, "/v1/agent/services").await;
+    let refused = agent.get("/v1/agent/services").await;
     assert_eq!(refused.status, 429, "{}", refused.text());
     assert!(refused.text().contains("limits.http_max_conns_per_client"), "{}", refused.text());
     tokio::time::sleep(Duration::from_millis(1100)).await;
-    assert_eq!(get(addr, "/v1/agent/services").await.status, 200);
+    agent.get("/v1/agent/services").await.ok();
     assert!(idle[0].read_some().await.is_empty(), "the longest idle connection is closed");
     idle[1].write_all(b"GET /v1/agent/services HTTP/1.1\r\nHost: a\r\n\r\n").await.unwrap();
-    assert_eq!(parse(&idle[1].read_some().await).status, 200);
+    assert_eq!(Response::parse(&idle[1].read_some().await).status, 200);
 }
 
 #[tokio::test]
 async fn requests_that_wait_keep_out_nothing_but_each_other() {
     const WAITING: usize = 20;
-    let dir = tempfile::tempdir().unwrap();
-    let data = format!("-data-dir={}", dir.path().display());
-    let json = Some(r#"{"limits": {"http_max_conns_per_client": 20}}"#);
-    let agent =
-        agent(&Spec { json, ..Spec::new("alpha", &["-http-addr=127.0.0.1:0", "-store", &data]) }).await;
-    let addr = agent.http().unwrap().addr();
-    assert_eq!(put(addr, "/v1/kv/x", "1").await.json(), json!(true));
-    let index = get(addr, "/v1/kv/x").await.headers["x-consul-index"].clone();
-    let path = |wait: &str| format!("/v1/kv/x?raw&index={index}&wait={wait}");
-    let waiting = async |wait| get(addr, &path(wait)).await;
-    let clients = (0..WAITING).map(|_| {
-        let path = path("60s");
-        tokio::spawn(async move {
-            loop {
-                // The request that looks whether all are there may have been faster.
-                let answer = get(addr, &path).await;
-                if answer.status != 429 {
-                    return answer;
-                }
-            }
-        })
-    });
-    let clients: Vec<_> = clients.collect();
-    let refused = loop {
-        let answer = waiting("10ms").await;
-        if answer.status != 200 {
-            break answer;
-        }
-    };
+    let config = json!({"limits": {"http_max_conns_per_client": 20}});
+    let agent = Agent::named("alpha").store().config(&config).start_in_process().await;
+    assert_eq!(agent.put("/v1/kv/x", "1").await.json(), json!(true));
+    let index = agent.get("/v1/kv/x").await.index();
+    let waiting = |wait: &str| agent.get(&format!("/v1/kv/x?raw&index={index}&wait={wait}"));
+    let clients = Vec::from_iter((0..WAITING).map(|_| {
+        let request = waiting("60s");
+        // The request that looks whether all are there may have been faster.
+        tokio::task::spawn_blocking(move || request.until(|it| it.status != 429))
+    }));
+    let refused = waiting("10ms").until_async(|it| it.status != 200).await;
     assert_eq!(refused.status, 429);
     assert!(
         refused.text().contains("127.0.0.1 has reached its limit of 20 concurrent blocking queries"),
         "{}",
         refused.text()
     );
-    assert_eq!(waiting("1s").await.status, 429);
-    let monitor = send(addr, "GET", "/v1/agent/monitor", &[], "").await;
+    waiting("1s").await.has_status(429);
+    let monitor = agent.get("/v1/agent/monitor").await;
     assert_eq!(monitor.status, 429, "what goes on for ever is no different");
     let lines = agent.control().log().subscribe(Level::Warn, "test".into()).backlog;
     let lines: Vec<&str> = lines.iter().map(|it| &*it.text).filter(|it| it.contains("Refusing")).collect();
     assert_eq!(lines.len(), 1, "{lines:?}");
 
-    let session = put(addr, "/v1/session/create", r#"{"TTL": "10s"}"#).await.json();
+    let session = agent.put("/v1/session/create", r#"{"TTL": "10s"}"#).await.json();
     let renewal = format!("/v1/session/renew/{}", session["ID"].as_str().unwrap());
-    assert_eq!(put(addr, &renewal, "").await.status, 200);
-    assert_eq!(get(addr, "/v1/kv/x?raw").await.text(), "1");
-    assert_eq!(put(addr, "/v1/kv/x", "2").await.json(), json!(true));
+    agent.put(&renewal, "").await.ok();
+    assert_eq!(agent.get("/v1/kv/x?raw").await.text(), "1");
+    assert_eq!(agent.put("/v1/kv/x", "2").await.json(), json!(true));
     for client in clients {
         assert_eq!(client.await.unwrap().text(), "2");
     }
@@ -184,10 +171,7 @@ async fn requests_that_wait_keep_out_nothing_but_each_other() {
 
 #[tokio::test]
 async fn names_that_are_not_utf8_are_refused() {
-    let dir = tempfile::tempdir().unwrap();
-    let data = format!("-data-dir={}", dir.path().display());
-    let agent = agent(&Spec::new("alpha", &["-http-addr=127.0.0.1:0", "-store", &data])).await;
-    let addr = agent.http().unwrap().addr();
+    let agent = Agent::named("alpha").store().start_in_process().await;
     for (path, body) in [
         ("/v1/txn", &b"[{\"KV\":{\"Verb\":\"set\",\"Key\":\"m\xfcll\"}}]"[..]),
         ("/v1/txn", br#"[{"KV":{"Verb":"set","Key":"m\udcfcll"}}]"#),
@@ -197,23 +181,53 @@ async fn names_that_are_not_utf8_are_refused() {
         ("/v1/event/fire/m%FCll", b""),
         ("/v1/event/fire/a?node=m%FCll", b""),
     ] {
-        let answer = send_bytes(addr, "PUT", path, &[], body).await;
+        let answer = agent.put(path, body).await;
         assert!(answer.status == 400 && answer.text().contains("UTF-8"), "{path}: {}", answer.text());
     }
-    assert_eq!(get(addr, "/v1/kv/?keys").await.json(), serde_json::json!([]));
-    assert_eq!(put(addr, REGISTER, "{\"Name\":\"\u{fffd}\"}").await.status, 200, "it is a character itself");
+    assert_eq!(agent.get("/v1/kv/?keys").await.json(), serde_json::json!([]));
+    assert_eq!(agent.put(REGISTER, "{\"Name\":\"\u{fffd}\"}").await.status, 200, "it is a character itself");
 }
 
 #[tokio::test]
 async fn a_transaction_with_an_invalid_service_writes_no_key() {
-    let dir = tempfile::tempdir().unwrap();
-    let data = format!("-data-dir={}", dir.path().display());
-    let agent = agent(&Spec::new("alpha", &["-http-addr=127.0.0.1:0", "-store", &data])).await;
-    let addr = agent.http().unwrap().addr();
+    let agent = Agent::named("alpha").store().start_in_process().await;
     for (node, name, port) in [("alpha", "a", 80_800), ("alpha", &"a".repeat(2000), 80), ("none", "a", 80)] {
         let service = json!({"Verb": "set", "Node": node, "Service": {"Service": name, "Port": port}});
         let body = json!([{"KV": {"Verb": "set", "Key": "k"}}, {"Service": service}]);
-        assert_ne!(put(addr, "/v1/txn", &body.to_string()).await.status, 200);
-        assert_eq!(get(addr, "/v1/kv/k").await.status, 404, "{node} {port}");
+        assert_ne!(agent.put("/v1/txn", &body).await.status, 200);
+        assert_eq!(agent.get("/v1/kv/k").await.status, 404, "{node} {port}");
+    }
+}
+
+/// Sends all, and only then reads, as many clients do.
+async fn send_all_first(addr: SocketAddr, head: &str, body: usize) -> Response {
+    let mut stream = TcpStream::connect(addr).await.unwrap();
+    let head = format!("{head}\r\nHost: a\r\nContent-Length: {body}\r\n\r\n");
+    stream.write_all(head.as_bytes()).await.unwrap();
+    stream.write_all(&vec![b'x'; body]).await.expect("the agent reads on");
+    let mut answer = Vec::new();
+    stream.read_to_end(&mut answer).await.expect("the connection is not reset");
+    Response::parse(&answer)
+}
+
+#[tokio::test]
+async fn a_refusal_arrives_though_the_client_still_sends() {
+    let has_curl = CURL.is_met_or_skip();
+    let agent =
+        Agent::named("alpha").arg("-http-token=t").file("body", vec![b'x'; 2 << 20]).start_in_process().await;
+    let addr = agent.http();
+    for (query, status) in [("?token=t", 413), ("", 403)] {
+        for path in ["/v1/txn", REGISTER] {
+            for _ in 0..10 {
+                let answer = send_all_first(addr, &format!("PUT {path}{query} HTTP/1.1"), 2 << 20).await;
+                assert_eq!(answer.status, status, "{path}{query}: {}", answer.text());
+            }
+        }
+        if has_curl {
+            let curl = Command::new("curl")
+                .line("-sS -X PUT -H Expect: -o /dev/null -w %{http_code} --data-binary @body");
+            let output = curl.arg(format!("http://{addr}/v1/txn{query}")).dir(agent.dir()).run_async().await;
+            assert_eq!(output.stdout, status.to_string(), "{}", output.stderr);
+        }
     }
 }

@@ -10,6 +10,7 @@ mod rest;
 mod write_back;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,38 +26,35 @@ use tidings_core::registry::node::NodeInfo;
 use tidings_tokio::{Handle, Options, spawn};
 use tokio::net::TcpListener;
 
-use crate::support::differences::{self, reason, recorded};
-use crate::support::web::{Response, send};
+use crate::kit::recordings::differences::{self, reason, recorded};
+use crate::kit::{Http, Response};
 
-/// An agent's node with the interface over it.
-pub(crate) struct InProcessAgent {
+/// The HTTP API on a bare node. Unlike an agent, it has the node ID of the recordings and accepts any [`Limits`].
+struct ApiServer {
     node: Handle,
-    pub(crate) server: Server,
+    server: Server,
 }
 
-impl InProcessAgent {
-    async fn start(name: &str, addr: &str, meta: &[(&str, &str)]) -> InProcessAgent {
-        InProcessAgent::limited(name, addr, meta, Limits::default()).await
+impl Http for ApiServer {
+    fn endpoint(&self) -> (SocketAddr, Option<&str>) {
+        (self.server.addr(), None)
+    }
+}
+
+impl ApiServer {
+    async fn start(meta: &[(&str, &str)], limits: Limits) -> ApiServer {
+        let allowed = Allowed { scripts: true, ..Allowed::default() };
+        ApiServer::with_rules("alpha", meta, limits, Rules::default(), allowed).await
     }
 
-    pub(crate) async fn limited(
+    async fn with_rules(
         name: &str,
-        addr: &str,
         meta: &[(&str, &str)],
         limits: Limits,
-    ) -> InProcessAgent {
-        let allowed = Allowed { scripts: true, ..Allowed::default() };
-        InProcessAgent::ruled(name, addr, meta, (limits, Rules::default(), allowed)).await
-    }
-
-    async fn ruled(
-        name: &str,
-        addr: &str,
-        meta: &[(&str, &str)],
-        rules: (Limits, Rules, Allowed),
-    ) -> InProcessAgent {
-        let (limits, rules, allowed) = rules;
-        let mut config = Config::local(name, addr.parse().unwrap());
+        rules: Rules,
+        allowed: Allowed,
+    ) -> ApiServer {
+        let mut config = Config::local(name, "127.0.0.1:0".parse().unwrap());
         config.registry.enabled = true;
         config.registry.generation = 1;
         config.registry.node = Some(Box::new(NodeInfo {
@@ -82,17 +80,7 @@ impl InProcessAgent {
             store: tidings::store::StoreHandle::default(),
         };
         let server = Server::start(listener, setup).unwrap();
-        InProcessAgent { node, server }
-    }
-
-    pub(crate) async fn send(
-        &self,
-        method: &str,
-        path: &str,
-        headers: &[(&str, &str)],
-        body: &str,
-    ) -> Response {
-        send(self.server.addr(), method, path, headers, body).await
+        ApiServer { node, server }
     }
 
     /// Sends the request of a recorded case.
@@ -105,7 +93,7 @@ impl InProcessAgent {
         let headers = case["request_headers"].as_object().into_iter().flatten();
         let headers: Vec<_> = headers.map(|(name, value)| (name.as_str(), value.as_str().unwrap())).collect();
         let (method, path) = (case["method"].as_str().unwrap(), case["path"].as_str().unwrap());
-        self.send(method, path, &headers, &body).await
+        self.request(method, path).headers(&headers).body(body).await
     }
 }
 
@@ -144,7 +132,7 @@ fn difference(case: &Value, answer: &Response) -> Option<String> {
         return Some(format!("status {} for {}: {}", answer.status, case["status"], answer.text()));
     }
     let expected = case["headers"]["Content-Type"].as_str();
-    let found = answer.headers.get("content-type").map(String::as_str);
+    let found = answer.header("content-type");
     if found != expected {
         return Some(format!("type {found:?} for {expected:?}"));
     }
@@ -200,7 +188,7 @@ impl<'a> Replay<'a> {
         Replay { recording, wrong: Vec::new(), excused: BTreeMap::new() }
     }
 
-    async fn send(&mut self, agent: &InProcessAgent, case: &Value) {
+    async fn send(&mut self, agent: &ApiServer, case: &Value) {
         let (id, path) = (case["id"].as_str().unwrap(), &case["path"]);
         let difference = difference(case, &agent.repeat(case).await);
         match (reason(self.recording, id), difference) {
@@ -228,7 +216,7 @@ impl<'a> Replay<'a> {
 }
 
 /// Replays the cases of a recording that pass the filter.
-async fn replay(agent: &InProcessAgent, recording: &str, condition: impl Fn(&str) -> bool) {
+async fn replay(agent: &ApiServer, recording: &str, condition: impl Fn(&str) -> bool) {
     let mut replay = Replay::of(recording);
     let name = agent.node.config().name.clone();
     for case in recorded(recording) {
@@ -242,7 +230,7 @@ async fn replay(agent: &InProcessAgent, recording: &str, condition: impl Fn(&str
 
 #[tokio::test]
 async fn registrations_and_checks_go_as_recorded() {
-    let agent = InProcessAgent::start("alpha", "127.0.0.1:0", &[("os", "linux"), ("rack", "r1")]).await;
+    let agent = ApiServer::start(&[("os", "linux"), ("rack", "r1")], Limits::default()).await;
     let parts = ["/v1/agent/service", "/v1/agent/check", "/v1/agent/health", "/v1/agent/maintenance"];
     replay(&agent, "agent", |path| parts.iter().any(|part| path.starts_with(part))).await;
     // What another client did while these were recorded.
@@ -254,7 +242,7 @@ async fn registrations_and_checks_go_as_recorded() {
         ("/v1/agent/service/deregister/sn1", ""),
         ("/v1/agent/service/deregister/nsx", ""),
     ] {
-        assert_eq!(agent.send("PUT", path, &[], body).await.status, 200);
+        agent.put(path, body).await.ok();
     }
     replay(&agent, "catalog", |_| true).await;
     replay(&agent, "health", |_| true).await;
@@ -275,7 +263,7 @@ async fn registrations_and_checks_go_as_recorded() {
 
 #[tokio::test]
 async fn every_field_of_a_registration_is_taken_or_refused_as_recorded() {
-    let agent = InProcessAgent::start("alpha", "127.0.0.1:0", &[]).await;
+    let agent = ApiServer::start(&[], Limits::default()).await;
     replay(&agent, "extra", |_| true).await;
     // Probe results are not compared: the servers of the recording do not exist here.
     replay(&agent, "checks", |path| path.ends_with("/register")).await;
@@ -283,24 +271,24 @@ async fn every_field_of_a_registration_is_taken_or_refused_as_recorded() {
 
 #[tokio::test]
 async fn events_go_as_recorded() {
-    let agent = InProcessAgent::start("alpha", "127.0.0.1:0", &[]).await;
+    let agent = ApiServer::start(&[], Limits::default()).await;
     // One of the events is for agents with this service.
     let web = r#"{"Name":"web","Tags":["v3"]}"#;
-    assert_eq!(agent.send("PUT", "/v1/agent/service/register", &[], web).await.status, 200);
+    agent.put("/v1/agent/service/register", web).await.ok();
     replay(&agent, "event", |_| true).await;
 }
 
 #[tokio::test]
 async fn the_state_of_the_cluster_is_reported_as_recorded() {
-    let agent = InProcessAgent::start("alpha", "127.0.0.1:0", &[]).await;
+    let agent = ApiServer::start(&[], Limits::default()).await;
     replay(&agent, "status", |_| true).await;
 }
 
 #[tokio::test]
 async fn coordinates_go_as_recorded() {
-    let agent = InProcessAgent::start("alpha", "127.0.0.1:0", &[]).await;
+    let agent = ApiServer::start(&[], Limits::default()).await;
     let node = r#"{"Node":"ext1","Address":"192.0.2.10"}"#;
-    assert_eq!(agent.send("PUT", "/v1/catalog/register", &[], node).await.status, 200);
+    agent.put("/v1/catalog/register", node).await.ok();
     replay(&agent, "coordinate", |_| true).await;
 }
 
@@ -310,9 +298,8 @@ async fn what_a_file_forbids_is_refused_as_recorded() {
     let closed = ["/v1/agent/self".to_owned(), "/v1/kv".to_owned()];
     let rules = Rules::new(&headers, &closed, &["10.0.0.0/8".to_owned()]).unwrap();
     let (limits, allowed) = (Limits::default(), Allowed::default());
-    let strict = InProcessAgent::ruled("httpconf", "127.0.0.1:0", &[], (limits, rules, allowed)).await;
-    let open =
-        InProcessAgent::ruled("httpconf", "127.0.0.1:0", &[], (limits, Rules::default(), allowed)).await;
+    let strict = ApiServer::with_rules("httpconf", &[], limits, rules, allowed).await;
+    let open = ApiServer::with_rules("httpconf", &[], limits, Rules::default(), allowed).await;
     let mut replay = Replay::of("config");
     for case in recorded("config") {
         let id = case["id"].as_str().unwrap();
@@ -327,7 +314,7 @@ async fn what_a_file_forbids_is_refused_as_recorded() {
 
 #[tokio::test]
 async fn what_needs_a_consistent_store_is_never_taken_for_an_absent_key() {
-    let agent = InProcessAgent::start("alpha", "127.0.0.1:0", &[]).await;
+    let agent = ApiServer::start(&[], Limits::default()).await;
     for recording in ["kv", "session", "txn"] {
         for case in recorded(recording).iter().filter(|case| case["path"].is_string()) {
             // Transactions on the catalog alone need no store.
@@ -349,19 +336,17 @@ fn every_difference_is_one_of_a_recorded_case() {
 
 #[tokio::test]
 async fn who_waits_is_woken_by_what_it_waits_for() {
-    let agent = InProcessAgent::start("alpha", "127.0.0.1:0", &[]).await;
-    let empty = agent.send("GET", "/v1/health/service/web", &[], "").await;
+    let agent = ApiServer::start(&[], Limits::default()).await;
+    let empty = agent.get("/v1/health/service/web").await;
     assert_eq!(empty.json(), json!([]));
-    let index = &empty.headers["x-consul-index"];
-    let addr = agent.server.addr();
+    let index = empty.index();
     let path = format!("/v1/health/service/web?index={index}&wait=30s");
-    let waiting = tokio::spawn(async move { send(addr, "GET", &path, &[], "").await });
-    let other = agent.send("PUT", "/v1/agent/service/register", &[], r#"{"Name":"other"}"#).await;
-    assert_eq!(other.status, 200);
+    let waiting = tokio::spawn(agent.get(&path).into_future());
+    agent.put("/v1/agent/service/register", r#"{"Name":"other"}"#).await.ok();
     tokio::time::sleep(Duration::from_millis(100)).await;
     assert!(!waiting.is_finished(), "another service is none of its business");
-    agent.send("PUT", "/v1/agent/service/register", &[], r#"{"Name":"web","Port":80}"#).await;
-    let woken = tokio::time::timeout(Duration::from_secs(60), waiting).await.unwrap().unwrap();
+    agent.put("/v1/agent/service/register", r#"{"Name":"web","Port":80}"#).await;
+    let woken = waiting.await.unwrap();
     assert_eq!(woken.json()[0]["Service"]["Port"], json!(80));
-    assert!(woken.headers["x-consul-index"].parse::<u64>().unwrap() > index.parse().unwrap());
+    assert!(woken.index() > index);
 }

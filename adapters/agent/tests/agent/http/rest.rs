@@ -1,38 +1,13 @@
 //! Prepared queries, coordinates of nodes that are no agents, definitions of their checks, the host, and
 //! the page for people.
 
-use std::net::SocketAddr;
-
 use serde_json::{Value, json};
 
-use crate::support::web::{Response, send};
-use crate::support::{Cluster, Spec, cluster};
-
-async fn agent() -> (Cluster, SocketAddr) {
-    let cluster = cluster(&[Spec::new("alpha", &["-http-addr=127.0.0.1:0"])]).await;
-    let addr = cluster.agents[0].http().unwrap().addr();
-    (cluster, addr)
-}
-
-async fn request(addr: SocketAddr, method: &str, path: &str, body: &Value) -> Response {
-    let body = if body.is_null() { String::new() } else { body.to_string() };
-    send(addr, method, path, &[], &body).await
-}
-
-async fn get(addr: SocketAddr, path: &str) -> Response {
-    request(addr, "GET", path, &Value::Null).await
-}
-
-async fn put(addr: SocketAddr, path: &str, body: Value) {
-    let answer = request(addr, "PUT", path, &body).await;
-    assert_eq!(answer.status, 200, "{}", answer.text());
-}
+use crate::kit::{Agent, Cluster, Http as _, InProcessAgent};
 
 /// The IDs of the instances that a query finds.
-async fn found(addr: SocketAddr, query: &str) -> Vec<String> {
-    let answer = get(addr, &format!("/v1/query/{query}")).await;
-    assert_eq!(answer.status, 200, "{}", answer.text());
-    let nodes = answer.json()["Nodes"].clone();
+async fn found(agent: &InProcessAgent, query: &str) -> Vec<String> {
+    let nodes = agent.get(&format!("/v1/query/{query}")).await.ok().json()["Nodes"].take();
     let mut ids: Vec<String> =
         nodes.as_array().unwrap().iter().map(|it| it["Service"]["ID"].as_str().unwrap().to_owned()).collect();
     ids.sort();
@@ -41,7 +16,7 @@ async fn found(addr: SocketAddr, query: &str) -> Vec<String> {
 
 #[tokio::test]
 async fn prepared_queries_are_kept_changed_and_carried_out() {
-    let (_cluster, addr) = agent().await;
+    let agent = Agent::named("alpha").start_in_process().await;
     for (id, tags, status, meta) in [
         ("good", json!(["a", "x"]), "passing", json!({"v": "1"})),
         ("so-so", json!(["a"]), "warning", json!({"v": "1"})),
@@ -49,9 +24,8 @@ async fn prepared_queries_are_kept_changed_and_carried_out() {
     ] {
         let check = json!({"CheckID": format!("c-{id}"), "TTL": "1h", "Status": status});
         let body = json!({"ID": id, "Name": "api", "Tags": tags, "Meta": meta, "Check": check});
-        put(addr, "/v1/agent/service/register", body).await;
+        agent.put("/v1/agent/service/register", body).await.ok();
     }
-    let create = |body: Value| async move { request(addr, "POST", "/v1/query", &body).await };
     let mut ids = Vec::new();
     for (name, service, expected) in [
         ("all", json!({"Service": "api"}), &["good", "so-so"][..]),
@@ -63,45 +37,46 @@ async fn prepared_queries_are_kept_changed_and_carried_out() {
         ("nowhere", json!({"Service": "api", "NodeMeta": {"rack": "9"}}), &[]),
         ("unknown", json!({"Service": "none"}), &[]),
     ] {
-        let made = create(json!({"Name": name, "Service": service, "DNS": {"TTL": "10s"}})).await;
+        let made =
+            agent.post("/v1/query", json!({"Name": name, "Service": service, "DNS": {"TTL": "10s"}})).await;
         let id = made.json()["ID"].as_str().unwrap().to_owned();
         for by in [name, &*id] {
-            assert_eq!(found(addr, &format!("{by}/execute")).await, expected, "{name}");
+            assert_eq!(found(&agent, &format!("{by}/execute")).await, expected, "{name}");
         }
         ids.push(id);
     }
-    assert_eq!(found(addr, "all/execute?limit=1").await.len(), 1);
-    assert_eq!(found(addr, "all/execute?passing-only").await, ["good"]);
-    let done = get(addr, "/v1/query/all/execute").await.json();
+    assert_eq!(found(&agent, "all/execute?limit=1").await.len(), 1);
+    assert_eq!(found(&agent, "all/execute?passing-only").await, ["good"]);
+    let done = agent.get("/v1/query/all/execute").await.json();
     assert_eq!(
         (&done["DNS"]["TTL"], &done["Service"], &done["Failovers"]),
         (&json!("10s"), &json!("api"), &json!(0))
     );
 
     let one = format!("/v1/query/{}", ids[0]);
-    let listed = get(addr, "/v1/query").await;
+    let listed = agent.get("/v1/query").await;
     assert_eq!(listed.json().as_array().unwrap().len(), 8);
-    let path = format!("/v1/query?index={}&wait=60s", listed.headers["x-consul-index"]);
-    let waiting = tokio::spawn(async move { get(addr, &path).await });
-    put(addr, &one, json!({"Name": "renamed", "Service": {"Service": "none"}})).await;
+    let path = format!("/v1/query?index={}&wait=60s", listed.index());
+    let waiting = tokio::spawn(agent.get(&path).into_future());
+    agent.put(&one, json!({"Name": "renamed", "Service": {"Service": "none"}})).await.ok();
     assert_eq!(waiting.await.unwrap().status, 200, "the blocking query returns");
-    assert_eq!(get(addr, &one).await.json()[0]["Name"], json!("renamed"));
-    assert_eq!(get(addr, "/v1/query/renamed/explain").await.json()["Query"]["ID"], json!(ids[0]));
-    assert_eq!(get(addr, "/v1/query/all/execute").await.status, 404);
+    assert_eq!(agent.get(&one).await.json()[0]["Name"], json!("renamed"));
+    assert_eq!(agent.get("/v1/query/renamed/explain").await.json()["Query"]["ID"], json!(ids[0]));
+    agent.get("/v1/query/all/execute").await.has_status(404);
     let deleted = format!("/v1/query/{}", ids[1]);
-    assert_eq!(request(addr, "DELETE", &deleted, &Value::Null).await.status, 200);
-    let again = request(addr, "DELETE", &deleted, &Value::Null).await;
+    agent.delete(&deleted).await.ok();
+    let again = agent.delete(&deleted).await;
     let words = format!("Cannot modify non-existent prepared query: '{}'", ids[1]);
     assert_eq!((again.status, again.text()), (500, words));
-    let again = create(json!({"Name": "renamed", "Service": {"Service": "a"}})).await;
+    let again = agent.post("/v1/query", json!({"Name": "renamed", "Service": {"Service": "a"}})).await;
     assert_eq!((again.status, again.text()), (500, "name 'renamed' aliases an existing query name".into()));
 }
 
 #[tokio::test]
 async fn a_template_answers_for_all_names_that_begin_with_its_own() {
-    let (_cluster, addr) = agent().await;
+    let agent = Agent::named("alpha").start_in_process().await;
     for (id, tag) in [("db1", "master"), ("db2", "slave")] {
-        put(addr, "/v1/agent/service/register", json!({"ID": id, "Name": "db", "Tags": [tag]})).await;
+        agent.put("/v1/agent/service/register", json!({"ID": id, "Name": "db", "Tags": [tag]})).await.ok();
     }
     let kind = "name_prefix_match";
     for (name, regexp, service) in [
@@ -116,8 +91,7 @@ async fn a_template_answers_for_all_names_that_begin_with_its_own() {
         ),
     ] {
         let body = json!({"Name": name, "Template": regexp, "Service": service});
-        let answer = request(addr, "POST", "/v1/query", &body).await;
-        assert_eq!(answer.status, 200, "{}", answer.text());
+        agent.post("/v1/query", body).await.ok();
     }
     for (name, expected) in [
         ("plain", &["db1", "db2"][..]),
@@ -126,9 +100,9 @@ async fn a_template_answers_for_all_names_that_begin_with_its_own() {
         ("geo-of-db-master", &["db1"]),
         ("geo-nothing", &[]),
     ] {
-        assert_eq!(found(addr, &format!("{name}/execute")).await, expected, "{name}");
+        assert_eq!(found(&agent, &format!("{name}/execute")).await, expected, "{name}");
     }
-    let shown = get(addr, "/v1/query/geo-db/explain").await.json();
+    let shown = agent.get("/v1/query/geo-db/explain").await.json();
     assert_eq!(
         (&shown["Query"]["Name"], &shown["Query"]["Service"]["Service"]),
         (&json!("geo-"), &json!("db"))
@@ -137,35 +111,37 @@ async fn a_template_answers_for_all_names_that_begin_with_its_own() {
 
 #[tokio::test]
 async fn prepared_queries_that_make_no_sense_are_refused() {
-    let (_cluster, addr) = agent().await;
-    let create = |body: Value| async move { request(addr, "POST", "/v1/query", &body).await };
+    let agent = Agent::named("alpha").start_in_process().await;
     for (body, status, words) in [
-        (json!({"Name": "n"}), 500, "Invalid prepared query: Must provide a Service name to query"),
         (
-            json!({"Service": {"Service": "a"}, "Template": {"Type": "x"}}),
+            json!({"Name": "n"}).to_string(),
+            500,
+            "Invalid prepared query: Must provide a Service name to query",
+        ),
+        (
+            json!({"Service": {"Service": "a"}, "Template": {"Type": "x"}}).to_string(),
             500,
             "Invalid prepared query: Bad Template.Type 'x'",
         ),
         (
-            json!({"Service": {"Service": "a"}, "DNS": {"TTL": "10"}}),
+            json!({"Service": {"Service": "a"}, "DNS": {"TTL": "10"}}).to_string(),
             500,
             "Bad DNS TTL '10': it must be a duration such as 10s, and not negative",
         ),
         (
-            json!({"Service": "a"}),
+            json!({"Service": "a"}).to_string(),
             400,
             "Request decode failed: json: cannot unmarshal string into Go struct field",
         ),
-        (Value::Null, 400, "Request decode failed: EOF"),
+        (String::new(), 400, "Request decode failed: EOF"),
     ] {
-        let answer = create(body).await;
-        assert_eq!(answer.status, status);
+        let answer = agent.post("/v1/query", body).await.has_status(status);
         assert!(answer.text().starts_with(words), "{}\nfor {words}", answer.text());
     }
-    assert_eq!(request(addr, "PATCH", "/v1/query", &Value::Null).await.status, 405);
-    assert_eq!(get(addr, "/v1/query").await.json(), json!([]));
-    assert_eq!(create(json!({"Name": "all", "Service": {"Service": "a"}})).await.status, 200);
-    assert_eq!(get(addr, "/v1/query/all/execute?limit=x").await.status, 400);
+    agent.request("PATCH", "/v1/query").await.has_status(405);
+    assert_eq!(agent.get("/v1/query").await.json(), json!([]));
+    agent.post("/v1/query", json!({"Name": "all", "Service": {"Service": "a"}})).await.ok();
+    agent.get("/v1/query/all/execute?limit=x").await.has_status(400);
 }
 
 /// A coordinate as the API returns it.
@@ -176,28 +152,24 @@ fn place(node: &str, x: f64) -> Value {
 
 #[tokio::test]
 async fn a_blocking_query_for_coordinates_returns_when_one_changes() {
-    let (_cluster, addr) = agent().await;
-    put(addr, "/v1/catalog/register", json!({"Node": "near", "Address": "192.0.2.1"})).await;
-    put(addr, "/v1/coordinate/update", place("near", 0.1)).await;
-    let index = |answer: &Response| header(answer, "x-consul-index").parse::<u64>().unwrap();
-    let before = index(&get(addr, "/v1/coordinate/nodes").await);
+    let agent = Agent::named("alpha").start_in_process().await;
+    agent.put("/v1/catalog/register", json!({"Node": "near", "Address": "192.0.2.1"})).await.ok();
+    agent.put("/v1/coordinate/update", place("near", 0.1)).await.ok();
+    let before = agent.get("/v1/coordinate/nodes").await.index();
     let path = format!("/v1/coordinate/nodes?index={before}&wait=50s");
-    let waiting = tokio::spawn({
-        let path = path.clone();
-        async move { get(addr, &path).await }
-    });
-    put(addr, "/v1/coordinate/update", place("near", 0.2)).await;
+    let waiting = tokio::spawn(agent.get(&path).into_future());
+    agent.put("/v1/coordinate/update", place("near", 0.2)).await.ok();
     let returned = waiting.await.unwrap();
-    assert!(index(&returned) > before);
+    assert!(returned.index() > before);
     let near = returned.json().as_array().unwrap().iter().find(|it| it["Node"] == "near").unwrap().clone();
     assert_eq!(near["Coord"]["Vec"][0], json!(0.2));
     // A client with an old index does not block.
-    assert_eq!(get(addr, &path).await.json(), returned.json());
+    assert_eq!(agent.get(&path).await.json(), returned.json());
 }
 
 #[tokio::test]
 async fn nodes_that_are_no_agents_have_positions_and_definitions() {
-    let (_cluster, addr) = agent().await;
+    let agent = Agent::named("alpha").start_in_process().await;
     let given = json!({"HTTP": "http://x/", "Interval": "30s", "Timeout": "5s", "DeregisterCriticalServiceAfter": "1m30s",
         "Header": {"X-A": ["1"]}, "TLSSkipVerify": true});
     let check =
@@ -205,33 +177,33 @@ async fn nodes_that_are_no_agents_have_positions_and_definitions() {
     for (node, check) in [("near", check), ("far", json!({"CheckID": "c", "Definition": {}}))] {
         let service = json!({"Service": "db"});
         let body = json!({"Node": node, "Address": "192.0.2.1", "Service": service, "Check": check});
-        put(addr, "/v1/catalog/register", body).await;
+        agent.put("/v1/catalog/register", body).await.ok();
     }
-    let checks = get(addr, "/v1/health/node/near").await.json();
+    let checks = agent.get("/v1/health/node/near").await.json();
     assert_eq!((&checks[0]["Type"], &checks[0]["Definition"]), (&json!("http"), &given));
-    let checks = get(addr, "/v1/health/node/far").await.json();
+    let checks = agent.get("/v1/health/node/far").await.json();
     assert_eq!((&checks[0]["Type"], &checks[0]["Definition"]), (&json!(""), &json!({})));
 
-    put(addr, "/v1/coordinate/update", place("near", 0.1)).await;
-    put(addr, "/v1/coordinate/update", place("far", 0.9)).await;
-    put(addr, "/v1/coordinate/update", place("nobody", 0.1)).await;
-    assert_eq!(get(addr, "/v1/coordinate/node/near").await.json()[0]["Coord"]["Vec"][0], json!(0.1));
-    assert_eq!(get(addr, "/v1/coordinate/node/nobody").await.status, 404);
+    agent.put("/v1/coordinate/update", place("near", 0.1)).await.ok();
+    agent.put("/v1/coordinate/update", place("far", 0.9)).await.ok();
+    agent.put("/v1/coordinate/update", place("nobody", 0.1)).await.ok();
+    assert_eq!(agent.get("/v1/coordinate/node/near").await.json()[0]["Coord"]["Vec"][0], json!(0.1));
+    agent.get("/v1/coordinate/node/nobody").await.has_status(404);
     for near in ["near", "far"] {
-        let found = get(addr, &format!("/v1/catalog/service/db?near={near}")).await.json();
+        let found = agent.get(&format!("/v1/catalog/service/db?near={near}")).await.json();
         assert_eq!(found[0]["Node"], json!(near));
     }
     let bad = json!({"Node": "near", "Coord": {"Vec": [0.1], "Error": 1.5}});
-    let answer = request(addr, "PUT", "/v1/coordinate/update", &bad).await;
+    let answer = agent.put("/v1/coordinate/update", &bad).await;
     assert_eq!((answer.status, answer.text()), (500, "incompatible coordinate".into()));
-    let empty = request(addr, "PUT", "/v1/coordinate/update", &Value::Null).await;
+    let empty = agent.put("/v1/coordinate/update", "").await;
     assert_eq!((empty.status, empty.text()), (400, "Request decode failed: EOF".into()));
 }
 
 #[tokio::test]
 async fn the_host_is_described() {
-    let (_cluster, addr) = agent().await;
-    let host = get(addr, "/v1/agent/host").await.json();
+    let agent = Agent::named("alpha").start_in_process().await;
+    let host = agent.get("/v1/agent/host").await.json();
     for part in ["Memory", "CPU", "Host", "Disk", "CollectionTime", "Errors"] {
         assert!(host.get(part).is_some(), "no {part}");
     }
@@ -239,16 +211,11 @@ async fn the_host_is_described() {
     assert!(host["CollectionTime"].as_u64().unwrap() > 0);
 }
 
-fn header<'a>(answer: &'a Response, name: &str) -> &'a str {
-    answer.headers.get(name).map_or("", String::as_str)
-}
-
 #[tokio::test]
 async fn the_page_is_there_when_enabled_and_shows_nothing_without_the_token() {
-    let flags = &["-http-addr=127.0.0.1:0", "-http-token=s3cret"];
-    let cluster =
-        cluster(&[Spec::new("alpha", &[flags[0], flags[1], "-ui"]), Spec::new("beta", flags)]).await;
-    let [addr, without] = [0, 1].map(|i| cluster.agents[i].http().unwrap().addr());
+    let agents = [Agent::named("alpha").arg("-ui"), Agent::named("beta")];
+    let cluster = Cluster::of(agents).flags("-http-token=s3cret").start_in_process().await;
+    let (agent, without) = (&cluster[0], &cluster[1]);
     for (path, status, place) in [
         ("/", 301, "/ui/"),
         ("/ui", 301, "/ui/"),
@@ -256,8 +223,8 @@ async fn the_page_is_there_when_enabled_and_shows_nothing_without_the_token() {
         ("/ui/../v1/agent/self", 301, "/v1/agent/self"),
         ("/v1/agent/self", 403, ""),
     ] {
-        let answer = get(addr, path).await;
-        assert_eq!((answer.status, header(&answer, "location")), (status, place), "{path}");
+        let answer = agent.get(path).await;
+        assert_eq!((answer.status, answer.header("location").unwrap_or_default()), (status, place), "{path}");
     }
     for (path, kind, part) in [
         ("/ui/", "text/html; charset=utf-8", "<script src=\"page.js\" type=\"module\"></script>"),
@@ -266,16 +233,16 @@ async fn the_page_is_there_when_enabled_and_shows_nothing_without_the_token() {
         ("/ui/store.js", "text/javascript; charset=utf-8", "/v1/kv/"),
         ("/ui/page.css", "text/css; charset=utf-8", ".critical"),
     ] {
-        let answer = get(addr, path).await;
-        assert_eq!((answer.status, header(&answer, "content-type")), (200, kind), "{path}");
+        let answer = agent.get(path).await;
+        assert_eq!((answer.status, answer.header("content-type").unwrap_or_default()), (200, kind), "{path}");
         assert!(answer.text().contains(part), "{path}");
-        let policy = header(&answer, "content-security-policy");
+        let policy = answer.header("content-security-policy").unwrap_or_default();
         assert!(policy.starts_with("default-src 'none'") && !policy.contains("unsafe"), "{policy}");
     }
-    assert_eq!(request(addr, "PUT", "/ui/", &Value::Null).await.status, 405);
+    agent.put("/ui/", "").await.has_status(405);
     for path in ["/", "/ui/", "/ui/page.js"] {
-        assert_eq!(get(without, path).await.status, 403, "{path}");
-        let answer = send(without, "GET", path, &[("X-Consul-Token", "s3cret")], "").await;
+        assert_eq!(without.get(path).await.status, 403, "{path}");
+        let answer = without.get(path).token("s3cret").await;
         assert_eq!(answer.status, 404, "{path}");
     }
 }
