@@ -6,7 +6,8 @@ use Place::{
 };
 use serde_json::{Value, json};
 
-use super::{Agent, CHECK, DEREGISTER, REGISTER, SERVICE, TXN, merged};
+use super::{CHECK, DEREGISTER, REGISTER, SERVICE, TXN, assert_rejected, dev_agent, merged, wait_for_check};
+use crate::kit::Http as _;
 
 /// A JSON object in a request, which the fields of a table row are added to.
 #[derive(Clone, Copy, Debug)]
@@ -132,19 +133,21 @@ fn table() -> Vec<(&'static [Place], &'static str, Value, Value)> {
 
 #[test]
 fn a_field_that_would_be_lost_is_rejected_by_name() {
-    let agent = Agent::dev();
-    agent.accepts(CHECK, &json!({"Name": "ttl", "TTL": "1h"}));
+    let agent = dev_agent().start();
+    agent.put(CHECK, json!({"Name": "ttl", "TTL": "1h"})).send().ok();
     let existing =
         json!({"Node": "db", "Address": "127.0.0.9", "Service": {"Service": "s"}, "Check": {"CheckID": "c"}});
-    let state =
-        || ["/v1/catalog/node/db", "/v1/health/node/db", "/v1/agent/services"].map(|path| agent.get(path));
+    let state = || {
+        ["/v1/catalog/node/db", "/v1/health/node/db", "/v1/agent/services"]
+            .map(|path| agent.get(path).send().json())
+    };
     for (places, name, accepted, rejected) in table() {
         for place in places {
-            agent.accepts(REGISTER, &existing);
+            agent.put(REGISTER, &existing).send().ok();
             let before = state();
             for value in rejected.as_array().unwrap() {
                 let (path, body) = place.request(&json!({ name: value }));
-                let response = agent.put(path, &body);
+                let response = agent.put(path, &body).send();
                 // Like Consul, the catalog returns 500 for a service that it finds invalid.
                 let status = if name == "Ports" && path != SERVICE { 500 } else { 400 };
                 assert!(
@@ -156,7 +159,7 @@ fn a_field_that_would_be_lost_is_rejected_by_name() {
             assert_eq!(state(), before, "{name} in {place:?}");
             for value in accepted.as_array().unwrap() {
                 let (path, body) = place.request(&json!({ name: value }));
-                agent.accepts(path, &body);
+                agent.put(path, &body).send().ok();
             }
         }
     }
@@ -165,53 +168,56 @@ fn a_field_that_would_be_lost_is_rejected_by_name() {
 #[test]
 fn an_alias_check_cannot_also_be_of_another_kind() {
     let check = json!({"Name": "c", "AliasNode": "alpha", "TCP": "127.0.0.1:1", "Interval": "1h"});
-    Agent::dev().rejects(CHECK, &check, "TCP is not supported: an alias check");
+    assert_rejected(&dev_agent().start(), CHECK, &check, "TCP is not supported: an alias check");
 }
 
 #[test]
 fn a_kind_that_is_only_a_label_causes_a_warning() {
-    let response = Agent::dev().accepts(SERVICE, &json!({"Name": "web", "Kind": "http"}));
+    let agent = dev_agent().start();
+    let response = agent.put(SERVICE, json!({"Name": "web", "Kind": "http"})).send().ok();
     assert!(response.headers["x-tidings-warning"].contains("Kind"), "{response:?}");
 }
 
 #[test]
 fn registrations_in_the_form_of_nomad_and_vault_are_accepted() {
-    let agent = Agent::dev();
-    agent.accepts(
-        SERVICE,
-        &json!({
-            "ID": "_nomad-task-1", "Name": "web", "Tags": ["a"], "Port": 80, "Address": "127.0.0.1",
-            "Meta": {"external-source": "nomad"}, "TaggedAddresses": {}, "Weights": {"Passing": 1, "Warning": 1},
-            "Check": null, "Proxy": null, "Connect": {},
-            "Checks": [{
-                "CheckID": "_nomad-check-1", "Name": "alive", "Interval": "1h0m0s", "Timeout": "2s", "Notes": "n",
-                "HTTP": "https://127.0.0.1:1/", "Method": "GET", "TLSServerName": "web", "TLSSkipVerify": true,
-                "SuccessBeforePassing": 1, "FailuresBeforeWarning": 2, "FailuresBeforeCritical": 3,
-            }],
-        }),
-    );
-    let check = &agent.get("/v1/agent/checks")["_nomad-check-1"];
+    let agent = dev_agent().start();
+    let nomad = json!({
+        "ID": "_nomad-task-1", "Name": "web", "Tags": ["a"], "Port": 80, "Address": "127.0.0.1",
+        "Meta": {"external-source": "nomad"}, "TaggedAddresses": {}, "Weights": {"Passing": 1, "Warning": 1},
+        "Check": null, "Proxy": null, "Connect": {},
+        "Checks": [{
+            "CheckID": "_nomad-check-1", "Name": "alive", "Interval": "1h0m0s", "Timeout": "2s", "Notes": "n",
+            "HTTP": "https://127.0.0.1:1/", "Method": "GET", "TLSServerName": "web", "TLSSkipVerify": true,
+            "SuccessBeforePassing": 1, "FailuresBeforeWarning": 2, "FailuresBeforeCritical": 3,
+        }],
+    });
+    agent.put(SERVICE, nomad).send().ok();
+    let check = &agent.get("/v1/agent/checks").send().json()["_nomad-check-1"];
     assert_eq!((&check["Type"], &check["Notes"]), (&json!("http"), &json!("n")));
     let vault = json!({"ID": "vault:1", "Name": "vault", "Port": 8200, "Check": null, "Checks": null});
-    agent.accepts(SERVICE, &vault);
-    agent.accepts(
-        CHECK,
-        &json!({"ID": "sealed", "Name": "Sealed", "ServiceID": "vault:1", "TTL": "5s", "Status": "critical"}),
-    );
-    agent.accepts("/v1/agent/check/update/sealed", &json!({"Status": "passing", "Output": "Vault Unsealed"}));
+    agent.put(SERVICE, &vault).send().ok();
+    let sealed =
+        json!({"ID": "sealed", "Name": "Sealed", "ServiceID": "vault:1", "TTL": "5s", "Status": "critical"});
+    agent.put(CHECK, sealed).send().ok();
+    agent
+        .put("/v1/agent/check/update/sealed", json!({"Status": "passing", "Output": "Vault Unsealed"}))
+        .send()
+        .ok();
 }
 
 #[test]
 fn a_configuration_file_with_unsupported_fields_starts_with_warnings() {
-    let agent = Agent::dev_with(&json!({
-        "service": {"name": "web", "namespace": "team-1", "connect": {"sidecar_service": {}}},
-        "check": {"name": "disk", "ttl": "1h", "partition": "eu"},
-    }));
-    agent.wait_for_check("disk", "critical", "");
-    assert_eq!(agent.get("/v1/agent/services")["web"]["Service"], "web");
+    let agent = dev_agent()
+        .config(&json!({
+            "service": {"name": "web", "namespace": "team-1", "connect": {"sidecar_service": {}}},
+            "check": {"name": "disk", "ttl": "1h", "partition": "eu"},
+        }))
+        .start();
+    wait_for_check(&agent, "disk", "critical", "");
+    assert_eq!(agent.get("/v1/agent/services").send().json()["web"]["Service"], "web");
     for warning in
         ["service: Namespace is ignored", "service: Connect is ignored", "check: Partition is ignored"]
     {
-        agent.process.wait_for(warning, 1);
+        agent.wait_for(warning, 1);
     }
 }

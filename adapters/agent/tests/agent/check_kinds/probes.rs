@@ -6,12 +6,11 @@ use std::sync::{Arc, mpsc};
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use rustls::{ServerConfig, ServerConnection};
 use serde_json::json;
-use tidings_test_support::wait::TIMEOUT;
 
-use super::{Agent, CHECK, merged};
-use crate::support::access::{config, secret};
-use crate::support::own_addr;
-use crate::support::web::send;
+use super::{CHECK, dev_agent, merged, wait_for_check};
+use crate::kit::access::{config, secret};
+use crate::kit::wait::TIMEOUT;
+use crate::kit::{Http as _, own_addr};
 
 /// A TLS server with a self-signed certificate, which reports the server name of each completed handshake.
 fn tls_server() -> (SocketAddr, mpsc::Receiver<Option<String>>) {
@@ -35,43 +34,45 @@ fn tls_server() -> (SocketAddr, mpsc::Receiver<Option<String>>) {
 
 #[test]
 fn a_udp_check_passes_until_the_port_is_closed() {
-    let agent = Agent::dev();
+    let agent = dev_agent().start();
     let socket = UdpSocket::bind(own_addr()).unwrap();
     let addr = socket.local_addr().unwrap();
     agent
-        .accepts(CHECK, &json!({"Name": "c", "UDP": addr.to_string(), "Interval": "1s", "Timeout": "400ms"}));
-    let check = agent.wait_for_check("c", "passing", &format!("UDP connect {addr}: Success"));
+        .put(CHECK, json!({"Name": "c", "UDP": addr.to_string(), "Interval": "1s", "Timeout": "400ms"}))
+        .send()
+        .ok();
+    let check = wait_for_check(&agent, "c", "passing", &format!("UDP connect {addr}: Success"));
     assert_eq!(check["Type"], "udp");
     drop(socket);
-    agent.wait_for_check("c", "critical", "connection refused");
+    wait_for_check(&agent, "c", "critical", "connection refused");
 }
 
 #[test]
 fn a_tcp_check_with_tls_needs_a_handshake_and_a_trusted_certificate() {
-    let agent = Agent::dev();
+    let agent = dev_agent().start();
     let (tls, _names) = tls_server();
     let checks = [
         ("skipped", tls, true, "passing", "Success"),
         ("verified", tls, false, "critical", "tls:"),
-        ("plain", agent.http, true, "critical", "tls:"),
+        ("plain", agent.http(), true, "critical", "tls:"),
     ];
     for (name, addr, skip, ..) in checks {
         let check = json!({"Name": name, "TCP": addr.to_string(), "TCPUseTLS": true, "TLSSkipVerify": skip});
-        agent.accepts(CHECK, &merged(check, &json!({"Interval": "1s", "Timeout": "1s"})));
+        agent.put(CHECK, merged(check, &json!({"Interval": "1s", "Timeout": "1s"}))).send().ok();
     }
     for (name, .., status, output) in checks {
-        assert_eq!(agent.wait_for_check(name, status, output)["Type"], "tcp");
+        assert_eq!(wait_for_check(&agent, name, status, output)["Type"], "tcp");
     }
 }
 
 #[test]
 fn the_tls_server_name_is_sent_even_without_verification() {
-    let agent = Agent::dev();
+    let agent = dev_agent().start();
     let servers = ["TCP", "HTTP", "GRPC"].map(|kind| {
         let (addr, names) = tls_server();
         let target = if kind == "HTTP" { format!("https://{addr}/") } else { addr.to_string() };
         let tls = json!({"TCPUseTLS": true, "GRPCUseTLS": true, "TLSSkipVerify": true, "TLSServerName": "db.example"});
-        agent.accepts(CHECK, &merged(json!({"Name": kind, kind: target, "Interval": "1s"}), &tls));
+        agent.put(CHECK, merged(json!({"Name": kind, kind: target, "Interval": "1s"}), &tls)).send().ok();
         (kind, names)
     });
     for (kind, names) in servers {
@@ -81,31 +82,29 @@ fn the_tls_server_name_is_sent_even_without_verification() {
 
 #[test]
 fn a_failing_check_is_a_warning_before_it_is_critical() {
-    let agent = Agent::dev();
+    let agent = dev_agent().start();
     let listener = TcpListener::bind(own_addr()).unwrap();
     let address = listener.local_addr().unwrap().to_string();
     for (name, critical) in [("patient", 1000), ("strict", 2)] {
         let check = json!({"Name": name, "TCP": address, "Interval": "1s", "FailuresBeforeWarning": 1});
-        agent.accepts(CHECK, &merged(check, &json!({"FailuresBeforeCritical": critical})));
+        agent.put(CHECK, merged(check, &json!({"FailuresBeforeCritical": critical}))).send().ok();
     }
     // The first result of a check counts regardless of the thresholds.
-    agent.wait_for_check("patient", "passing", "Success");
-    agent.wait_for_check("strict", "passing", "Success");
+    wait_for_check(&agent, "patient", "passing", "Success");
+    wait_for_check(&agent, "strict", "passing", "Success");
     drop(listener);
-    agent.wait_for_check("patient", "warning", "connection refused");
-    agent.wait_for_check("strict", "critical", "connection refused");
+    wait_for_check(&agent, "patient", "warning", "connection refused");
+    wait_for_check(&agent, "strict", "critical", "connection refused");
 }
 
-#[tokio::test]
-async fn a_script_check_with_a_warning_threshold_still_needs_agent_write() {
+#[test]
+fn a_script_check_with_a_warning_threshold_still_needs_agent_write() {
     let tokens = config(&[("node", r#"node "alpha" { policy = "write" }"#)]);
-    let agent = Agent::dev_with(&merged(tokens, &json!({"enable_script_checks": true})));
+    let agent = dev_agent().config(&merged(tokens, &json!({"enable_script_checks": true}))).start();
     let check = json!({
         "Name": "c", "Args": ["true"], "Interval": "1h", "FailuresBeforeWarning": 1, "FailuresBeforeCritical": 2,
     });
     for (token, status) in [("node", 403), ("operator", 200)] {
-        let response =
-            send(agent.http, "PUT", CHECK, &[("X-Consul-Token", &secret(token))], &check.to_string()).await;
-        assert_eq!(response.status, status, "{token}: {}", response.text());
+        agent.put(CHECK, &check).token(&secret(token)).send().has_status(status);
     }
 }
