@@ -1,13 +1,12 @@
 //! The filter language: parsing, matching and errors, against the rules and against Consul's answers (recorded in
 //! `vectors/consul`).
 
-use std::fs;
-use std::path::Path;
-
 use quickcheck::{Arbitrary, Gen, quickcheck};
 use serde_json::{Value, json};
 use tidings::filter::schema::{Field, Fields, Kind, field};
 use tidings::filter::{EXPRESSION_BYTES_MAX, Filter, NESTING_MAX, PATTERNS_MAX, selectors};
+
+use crate::kit::recordings::differences::recorded;
 
 const PREFIX: &str = "Failed to create boolean expression evaluator: ";
 
@@ -436,13 +435,6 @@ fn any_formula_is_evaluated_correctly() {
     quickcheck(law as fn(Formula, (bool, bool, bool)) -> bool);
 }
 
-/// The lines of a file of recordings.
-fn recorded(file: &str) -> Vec<Value> {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/vectors/consul").join(file);
-    let text = fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-    text.lines().map(|line| serde_json::from_str(line).expect("a line is JSON")).collect()
-}
-
 /// The body of a recorded answer.
 fn body(file: &str, id: &str) -> Value {
     let line = recorded(file).into_iter().find(|line| line["id"] == id);
@@ -452,12 +444,12 @@ fn body(file: &str, id: &str) -> Value {
 /// What the endpoints answered without a filter, and what can be selected there.
 fn endpoint(path: &str) -> Option<(Fields, Vec<Value>)> {
     let (fields, list) = match path {
-        "/v1/health/service/api" => (selectors::HEALTH_SERVICE, body("health.jsonl", "service")),
-        "/v1/health/state/any" => (selectors::CHECK, body("health.jsonl", "state-any")),
-        "/v1/health/node/alpha" => (selectors::CHECK, body("health.jsonl", "node")),
-        "/v1/health/checks/api" => (selectors::CHECK, body("health.jsonl", "checks")),
-        "/v1/catalog/nodes" => (selectors::NODE, body("catalog.jsonl", "nodes")),
-        "/v1/agent/services" => (selectors::SERVICE, body("catalog.jsonl", "node-alpha")["Services"].take()),
+        "/v1/health/service/api" => (selectors::HEALTH_SERVICE, body("health", "service")),
+        "/v1/health/state/any" => (selectors::CHECK, body("health", "state-any")),
+        "/v1/health/node/alpha" => (selectors::CHECK, body("health", "node")),
+        "/v1/health/checks/api" => (selectors::CHECK, body("health", "checks")),
+        "/v1/catalog/nodes" => (selectors::NODE, body("catalog", "nodes")),
+        "/v1/agent/services" => (selectors::SERVICE, body("catalog", "node-alpha")["Services"].take()),
         _ => return None,
     };
     let list = match list {
@@ -478,7 +470,7 @@ fn texts(list: &[&Value], pointer: &str) -> Vec<String> {
 #[test]
 fn recorded_expressions_find_what_they_found_in_consul() {
     let mut compared = 0;
-    for line in recorded("filter.jsonl") {
+    for line in recorded("filter") {
         let (id, expression) = (&line["id"], line["filter"].as_str().expect("a text"));
         let Some((fields, list)) = endpoint(line["path"].as_str().expect("a text")) else { continue };
         let filter = Filter::new(expression, fields);
@@ -508,32 +500,26 @@ fn recorded_expressions_find_what_they_found_in_consul() {
 #[test]
 fn recorded_answers_hold_what_passes_their_filter() {
     for (file, all, id, fields, expression) in [
-        ("health.jsonl", "node", "node-filter", selectors::CHECK, "Status == \"critical\""),
+        ("health", "node", "node-filter", selectors::CHECK, "Status == \"critical\""),
+        ("health", "service", "service-filter-meta", selectors::HEALTH_SERVICE, "Service.Meta.n == \"2\""),
         (
-            "health.jsonl",
-            "service",
-            "service-filter-meta",
-            selectors::HEALTH_SERVICE,
-            "Service.Meta.n == \"2\"",
-        ),
-        (
-            "health.jsonl",
+            "health",
             "service",
             "service-filter-checks",
             selectors::HEALTH_SERVICE,
             "Checks.Status == \"critical\"",
         ),
-        ("health.jsonl", "service", "service-filter-node", selectors::HEALTH_SERVICE, "Node.Node == bravo"),
+        ("health", "service", "service-filter-node", selectors::HEALTH_SERVICE, "Node.Node == bravo"),
         (
-            "health.jsonl",
+            "health",
             "state-any",
             "state-any-filter",
             selectors::CHECK,
             "ServiceName == \"api\" and Status != passing",
         ),
-        ("catalog.jsonl", "nodes", "nodes-filter", selectors::NODE, "Meta.rack == \"r2\""),
+        ("catalog", "nodes", "nodes-filter", selectors::NODE, "Meta.rack == \"r2\""),
         (
-            "catalog.jsonl",
+            "catalog",
             "service-web",
             "service-web-filter",
             selectors::CATALOG_SERVICE,
