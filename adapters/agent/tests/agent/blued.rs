@@ -2,7 +2,6 @@
 //! requests are refused.
 
 use std::net::SocketAddr;
-use std::process::Command;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -14,35 +13,33 @@ use tidings_tokio::{Events, Notice, QueryItem};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use crate::support::web::{Response, get, put, send};
-use crate::support::{Cluster, Process, Spec, cluster};
-
-/// The longest anything is awaited.
-const TIMEOUT: Duration = Duration::from_secs(60);
+use crate::kit::wait::{self, TIMEOUT};
+use crate::kit::{Agent, AgentBuilder, Cluster, Http as _, InProcessAgent, Response};
 
 const REST: &str = "-rest-addr=127.0.0.1:0";
-const HTTP: &str = "-http-addr=127.0.0.1:0";
 
-async fn two() -> Cluster {
-    cluster(&[Spec::new("alpha", &[REST, HTTP]), Spec::new("bravo", &[REST, HTTP])]).await
+/// An agent that serves the REST API for apps, but not the HTTP API.
+fn rest_only(name: &str) -> AgentBuilder {
+    Agent::named(name).arg(REST).without("-http-addr")
 }
 
-fn rest(cluster: &Cluster, index: usize) -> SocketAddr {
-    cluster.agents[index].rest().unwrap().addr()
+/// An agent that serves neither API. It stands in for a Blued agent.
+fn old_agent() -> AgentBuilder {
+    Agent::named("old").without("-http-addr")
 }
 
-fn http(cluster: &Cluster, index: usize) -> SocketAddr {
-    cluster.agents[index].http().unwrap().addr()
+fn rest(agent: &InProcessAgent) -> SocketAddr {
+    agent.rest().unwrap().addr()
 }
 
 async fn register(addr: SocketAddr, app: &str, providers: &[&str], consumers: &[&str]) {
     let body = json!({ "addr": app, "providers": providers, "consumers": consumers }).to_string();
-    let answer = put(addr, "/msd/register", &body).await;
+    let answer = addr.put("/msd/register", &body).await;
     assert_eq!((answer.status, answer.text().as_str()), (201, "null"));
 }
 
 async fn about(addr: SocketAddr, what: &str, app: &str) -> Response {
-    get(addr, &format!("/msd/{what}/{}", URL_SAFE.encode(app))).await
+    addr.get(&format!("/msd/{what}/{}", URL_SAFE.encode(app))).await
 }
 
 /// Whether an app is live, and its router checksum.
@@ -53,48 +50,31 @@ async fn heartbeat(addr: SocketAddr, app: &str) -> (bool, String) {
     (value["isLive"].as_bool().unwrap(), value["routerCS"].as_str().unwrap().to_owned())
 }
 
-/// Reads a service at each change until it meets the condition.
-async fn until(addr: SocketAddr, service: &str, condition: impl Fn(&Value) -> bool) -> Value {
-    let reading = async {
-        let mut index: u64 = 0;
-        loop {
-            let answer = get(addr, &format!("/v1/health/service/{service}?index={index}&wait=10s")).await;
-            let value = answer.json();
-            if condition(&value) {
-                return value;
-            }
-            index = answer.headers["x-consul-index"].parse().unwrap();
-        }
-    };
-    tokio::time::timeout(TIMEOUT, reading).await.expect("the change")
-}
-
 /// The addresses of a service as an agent routes to them, once there are so many.
-async fn routed(cluster: &Cluster, index: usize, service: &str, count: usize) -> Vec<String> {
-    let blued = cluster.agents[index].rest().unwrap().blued();
-    for _ in 0..3000 {
-        let routers = blued.routers();
+async fn routed(agent: &InProcessAgent, service: &str, count: usize) -> Vec<String> {
+    wait::poll_async(async || {
+        let routers = agent.rest().unwrap().blued().routers();
         let router = routers.iter().find(|router| router.service == service);
         let addrs = router.map(|router| &router.addrs[..]).unwrap_or_default();
-        if addrs.len() == count {
-            return addrs.iter().map(|it| format!("{} {}", it.node, it.addr)).collect();
+        if addrs.len() != count {
+            return Err(format!("{service}: not {count} of {routers:?}"));
         }
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
-    panic!("{service}: not {count} of {:?}", blued.routers());
+        Ok(addrs.iter().map(|it| format!("{} {}", it.node, it.addr)).collect())
+    })
+    .await
 }
 
 #[tokio::test]
 async fn all_agents_route_to_an_app_registered_at_one() {
-    let cluster = two().await;
-    let (alpha, bravo) = (rest(&cluster, 0), rest(&cluster, 1));
+    let cluster = Cluster::named(["alpha", "bravo"]).flags(REST).start_in_process().await;
+    let (alpha, bravo) = (rest(&cluster[0]), rest(&cluster[1]));
     register(alpha, "http://10.0.0.1:80", &["x.c"], &["y.c", "none.c", "x.c"]).await;
     assert_eq!(about(alpha, "fetch", "unknown").await.text(), "null");
     // Both in the same second.
     register(bravo, "http://10.0.0.2:80/a", &["y.c", "z.c"], &[]).await;
     register(bravo, "free text", &["y.c"], &[]).await;
     assert_eq!(
-        routed(&cluster, 0, "y.c", 2).await,
+        routed(&cluster[0], "y.c", 2).await,
         ["bravo free text", "bravo http://10.0.0.2:80/a"],
         "no app is lost"
     );
@@ -114,18 +94,19 @@ async fn all_agents_route_to_an_app_registered_at_one() {
     assert_eq!(heartbeat(bravo, "free text").await, (true, "0".repeat(32)));
 
     register(bravo, "free text", &["z.c"], &[]).await;
-    assert_eq!(routed(&cluster, 0, "y.c", 1).await, ["bravo http://10.0.0.2:80/a"]);
-    assert_eq!(routed(&cluster, 0, "z.c", 2).await.len(), 2, "a registration replaces the one before");
+    assert_eq!(routed(&cluster[0], "y.c", 1).await, ["bravo http://10.0.0.2:80/a"]);
+    assert_eq!(routed(&cluster[0], "z.c", 2).await.len(), 2, "a registration replaces the one before");
     assert_ne!(heartbeat(alpha, "http://10.0.0.1:80").await, (true, checksum), "what it uses has changed");
 }
 
 #[tokio::test]
 async fn apps_and_services_are_one_catalog() {
-    let cluster = two().await;
-    let (alpha, bravo) = (http(&cluster, 0), http(&cluster, 1));
+    let cluster = Cluster::named(["alpha", "bravo"]).flags(REST).start_in_process().await;
+    let (alpha, bravo) = (&cluster[0], &cluster[1]);
     let app = "http://10.0.0.1:8081/";
-    register(rest(&cluster, 0), app, &["x.c"], &["web"]).await;
-    let found = until(bravo, "x.c", |found| found[0] != Value::Null).await;
+    register(rest(&cluster[0]), app, &["x.c"], &["web"]).await;
+    let found =
+        bravo.get("/v1/health/service/x.c").until_async(|it| it.json()[0] != Value::Null).await.json();
     let service = &found[0]["Service"];
     assert_eq!((&service["Address"], &service["Port"]), (&json!("10.0.0.1"), &json!(8081)));
     assert_eq!(service["Meta"], json!({ "msd-addr": app }));
@@ -133,37 +114,37 @@ async fn apps_and_services_are_one_catalog() {
     assert_eq!(found[0]["Checks"][1]["Type"], json!("ttl"));
 
     let web = r#"{"Name":"web","Port":80,"Address":"10.0.0.9","Check":{"CheckID":"c","TTL":"10m","Status":"passing"}}"#;
-    assert_eq!(put(bravo, "/v1/agent/service/register", web).await.status, 200);
-    assert_eq!(routed(&cluster, 0, "web", 1).await, ["bravo 10.0.0.9:80"]);
-    let (_, checksum) = heartbeat(rest(&cluster, 0), app).await;
+    bravo.put("/v1/agent/service/register", web).await.ok();
+    assert_eq!(routed(&cluster[0], "web", 1).await, ["bravo 10.0.0.9:80"]);
+    let (_, checksum) = heartbeat(rest(&cluster[0]), app).await;
     assert_ne!(checksum, "0".repeat(32));
-    assert_eq!(put(bravo, "/v1/agent/check/fail/c", "").await.status, 200);
-    routed(&cluster, 0, "web", 0).await;
+    bravo.put("/v1/agent/check/fail/c", "").await.ok();
+    routed(&cluster[0], "web", 0).await;
     assert_eq!(
-        heartbeat(rest(&cluster, 0), app).await,
+        heartbeat(rest(&cluster[0]), app).await,
         (true, "0".repeat(32)),
         "what is critical is not routed to"
     );
 
     let id = service["ID"].as_str().unwrap();
-    assert_eq!(put(alpha, &format!("/v1/agent/service/deregister/{id}"), "").await.status, 200);
+    alpha.put(&format!("/v1/agent/service/deregister/{id}"), "").await.ok();
     assert!(
-        !heartbeat(rest(&cluster, 0), app).await.0,
+        !heartbeat(rest(&cluster[0]), app).await.0,
         "an instance removed otherwise has to register again"
     );
-    register(rest(&cluster, 0), app, &["x.c"], &[]).await;
-    assert!(heartbeat(rest(&cluster, 0), app).await.0);
+    register(rest(&cluster[0]), app, &["x.c"], &[]).await;
+    assert!(heartbeat(rest(&cluster[0]), app).await.0);
 }
 
 #[tokio::test]
 async fn an_app_expires_unless_it_sends_heartbeats() {
-    let short = Spec { json: Some(r#"{"service_ttl":8}"#), ..Spec::new("alpha", &[REST, HTTP]) };
-    let cluster = cluster(&[short, Spec::new("bravo", &[REST, HTTP])]).await;
-    let alpha = rest(&cluster, 0);
+    let short = Agent::named("alpha").config(&json!({"service_ttl": 8}));
+    let cluster = Cluster::of([short, Agent::named("bravo")]).flags(REST).start_in_process().await;
+    let alpha = rest(&cluster[0]);
     register(alpha, "quiet", &["q.c"], &[]).await;
     register(alpha, "loud", &["l.c"], &[]).await;
     register(alpha, "consumer", &[], &["l.c"]).await;
-    until(http(&cluster, 1), "q.c", |found| found[0] != Value::Null).await;
+    cluster[1].get("/v1/health/service/q.c").until_async(|it| it.json()[0] != Value::Null).await;
     let loud = async {
         loop {
             assert!(heartbeat(alpha, "loud").await.0);
@@ -171,15 +152,13 @@ async fn an_app_expires_unless_it_sends_heartbeats() {
         }
     };
     let removal = async {
-        until(http(&cluster, 1), "q.c", |found| *found == json!([])).await;
-        until(http(&cluster, 0), "q.c", |found| *found == json!([])).await;
+        cluster[1].get("/v1/health/service/q.c").until_async(|it| it.json() == json!([])).await;
+        cluster[0].get("/v1/health/service/q.c").until_async(|it| it.json() == json!([])).await;
         // It came a moment later.
-        let consumer = async {
-            while about(alpha, "fetch", "consumer").await.text() != "null" {
-                tokio::time::sleep(Duration::from_millis(50)).await;
-            }
-        };
-        tokio::time::timeout(TIMEOUT, consumer).await.expect("it is forgotten");
+        wait::until_async("the consumer is forgotten", async || {
+            about(alpha, "fetch", "consumer").await.text() == "null"
+        })
+        .await;
     };
     tokio::select! {
         () = loud => {}
@@ -190,26 +169,27 @@ async fn an_app_expires_unless_it_sends_heartbeats() {
         assert_eq!(about(alpha, "fetch", app).await.text(), "null");
     }
     assert!(about(alpha, "refresh", "loud").await.json()["isLive"].as_bool().unwrap());
-    assert_eq!(cluster.agents[0].rest().unwrap().blued().apps().len(), 1);
+    assert_eq!(cluster[0].rest().unwrap().blued().apps().len(), 1);
     register(alpha, "quiet", &["q.c"], &[]).await;
-    until(http(&cluster, 1), "q.c", |found| found[0] != Value::Null).await;
+    cluster[1].get("/v1/health/service/q.c").until_async(|it| it.json()[0] != Value::Null).await;
 }
 
 #[tokio::test]
 async fn an_app_that_registers_at_another_agent_has_moved() {
-    let cluster = two().await;
-    let (alpha, bravo) = (rest(&cluster, 0), rest(&cluster, 1));
+    let cluster = Cluster::named(["alpha", "bravo"]).flags(REST).start_in_process().await;
+    let (alpha, bravo) = (rest(&cluster[0]), rest(&cluster[1]));
     for app in ["http://10.0.0.9:80", "http://127.0.0.1:80"] {
         register(alpha, app, &["moving.c"], &[]).await;
     }
-    routed(&cluster, 1, "moving.c", 2).await;
+    routed(&cluster[1], "moving.c", 2).await;
     register(bravo, "http://10.0.0.9:80", &["moving.c"], &[]).await;
     register(bravo, "http://127.0.0.1:80", &["moving.c"], &[]).await;
     let expected = ["alpha http://127.0.0.1:80", "bravo http://10.0.0.9:80", "bravo http://127.0.0.1:80"];
     for index in [0, 1] {
-        while routed(&cluster, index, "moving.c", 3).await != expected {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+        wait::until_async("the app has moved", async || {
+            routed(&cluster[index], "moving.c", 3).await == expected
+        })
+        .await;
     }
     assert!(
         !heartbeat(alpha, "http://10.0.0.9:80").await.0 && heartbeat(bravo, "http://10.0.0.9:80").await.0
@@ -219,8 +199,8 @@ async fn an_app_that_registers_at_another_agent_has_moved() {
 
 #[tokio::test]
 async fn an_address_is_found_in_every_form_of_base64() {
-    let cluster = cluster(&[Spec::new("alpha", &[REST])]).await;
-    let alpha = rest(&cluster, 0);
+    let agent = rest_only("alpha").start_in_process().await;
+    let alpha = rest(&agent);
     // Its base64 has both letters that the alphabets differ in, and padding.
     let app = "http://ü?>~?~>>??x";
     register(alpha, app, &["x.c"], &[]).await;
@@ -231,18 +211,18 @@ async fn an_address_is_found_in_every_form_of_base64() {
         [standard, STANDARD_NO_PAD.encode(app), URL_SAFE.encode(app), URL_SAFE_NO_PAD.encode(app), escaped]
     {
         for call in ["fresh", "refresh"] {
-            let answer = get(alpha, &format!("/msd/{call}/{form}")).await;
+            let answer = alpha.get(&format!("/msd/{call}/{form}")).await;
             assert_eq!((answer.status, &answer.json()["isLive"]), (202, &json!(true)), "{call} {form}");
         }
-        let answer = get(alpha, &format!("/msd/fetch/{form}")).await;
+        let answer = alpha.get(&format!("/msd/fetch/{form}")).await;
         assert_eq!(answer.text(), r#"{"routers":null,"checksum":""}"#, "{form}");
     }
 }
 
 #[tokio::test]
 async fn bad_requests_are_refused_and_leave_nothing_behind() {
-    let cluster = cluster(&[Spec::new("alpha", &[REST, HTTP])]).await;
-    let alpha = rest(&cluster, 0);
+    let agent = Agent::named("alpha").arg(REST).start_in_process().await;
+    let alpha = rest(&agent);
     let decoding = r#"{"error":"problem decoding body"}"#;
     let names = |count: usize| json!({ "addr": "a", "providers": (0..count).map(|n| n.to_string()).collect::<Vec<_>>() });
     for (body, status, words) in [
@@ -274,7 +254,7 @@ async fn bad_requests_are_refused_and_leave_nothing_behind() {
             "Request body too large, max size: 524288 bytes",
         ),
     ] {
-        let answer = put(alpha, "/msd/register", body).await;
+        let answer = alpha.put("/msd/register", body).await;
         assert_eq!((answer.status, answer.text().as_str()), (status, words), "{body:.80}");
     }
     let long = STANDARD.encode("x".repeat(513));
@@ -291,21 +271,21 @@ async fn bad_requests_are_refused_and_leave_nothing_behind() {
         ("GET", "/", 404, "404 page not found"),
         ("GET", "/v1/agent/services", 404, "404 page not found"),
     ] {
-        let answer = send(alpha, method, path, &[], "").await;
+        let answer = alpha.request(method, path).await;
         assert_eq!((answer.status, answer.text().as_str()), (status, words), "{method} {path:.80}");
     }
-    assert_eq!(get(http(&cluster, 0), "/v1/agent/services").await.json(), json!({}));
+    assert_eq!(agent.get("/v1/agent/services").await.json(), json!({}));
     // What is left out is empty, in capital or small letters.
-    assert_eq!(put(alpha, "/msd/register", r#"{"Addr":"a","providers":null,"other":1}"#).await.status, 201);
+    alpha.put("/msd/register", r#"{"Addr":"a","providers":null,"other":1}"#).await.has_status(201);
 }
 
 #[tokio::test]
 async fn the_token_of_http_is_required_here_too() {
-    let cluster = cluster(&[Spec::new("alpha", &[REST, "-http-token=s3cret"])]).await;
-    let alpha = rest(&cluster, 0);
-    assert_eq!(get(alpha, "/msd/fetch/YQ==").await.status, 403);
-    assert_eq!(get(alpha, "/msd/fetch/YQ==?token=wrong").await.status, 403);
-    assert_eq!(get(alpha, "/msd/fetch/YQ==?token=s3cret").await.status, 200);
+    let agent = rest_only("alpha").arg("-http-token=s3cret").start_in_process().await;
+    let alpha = rest(&agent);
+    alpha.get("/msd/fetch/YQ==").await.has_status(403);
+    alpha.get("/msd/fetch/YQ==?token=wrong").await.has_status(403);
+    alpha.get("/msd/fetch/YQ==?token=s3cret").await.ok();
 }
 
 /// Waits for the next user event of one of these names.
@@ -325,21 +305,21 @@ async fn next_event(events: &mut Events, names: [&str; 2]) -> (String, Vec<u8>, 
 
 #[tokio::test]
 async fn blued_agents_learn_of_apps_by_events() {
-    let short = [REST, "-service-ttl=6"];
-    let cluster =
-        cluster(&[Spec::new("alpha", &short), Spec::new("bravo", &[REST]), Spec::new("old", &[])]).await;
-    let mut events = cluster.agents[2].control().node().subscribe();
-    register(rest(&cluster, 0), "http://a", &["x.c", "y.c"], &["z.c"]).await;
+    let short = rest_only("alpha").arg("-service-ttl=6");
+    let cluster = Cluster::of([short, rest_only("bravo"), old_agent()]).start_in_process().await;
+    let mut events = cluster[2].control().node().subscribe();
+    register(rest(&cluster[0]), "http://a", &["x.c", "y.c"], &["z.c"]).await;
     let rs = b"\x82\xa8NodeAddr\x82\xa4Addr\xa8http://a\xa4Node\xa5alpha\xa8Services\x92\xa3x.c\xa3y.c";
     assert_eq!(next_event(&mut events, ["rs", "us"]).await, ("rs".to_owned(), rs.to_vec(), false));
     // It moves: what alpha gives up is bravo's by now, and its removal is not reported.
-    register(rest(&cluster, 1), "http://a", &["y.c"], &[]).await;
+    register(rest(&cluster[1]), "http://a", &["y.c"], &[]).await;
     let rs = b"\x82\xa8NodeAddr\x82\xa4Addr\xa8http://a\xa4Node\xa5bravo\xa8Services\x91\xa3y.c";
     assert_eq!(next_event(&mut events, ["rs", "us"]).await, ("rs".to_owned(), rs.to_vec(), false));
-    while routed(&cluster, 0, "y.c", 1).await != ["bravo http://a"] {
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
-    register(rest(&cluster, 0), "b", &[], &[]).await;
+    wait::until_async("the app has moved", async || {
+        routed(&cluster[0], "y.c", 1).await == ["bravo http://a"]
+    })
+    .await;
+    register(rest(&cluster[0]), "b", &[], &[]).await;
     let rs = b"\x82\xa8NodeAddr\x82\xa4Addr\xa1b\xa4Node\xa5alpha\xa8Services\x90";
     assert_eq!(next_event(&mut events, ["rs", "us"]).await, ("rs".to_owned(), rs.to_vec(), false));
     assert_eq!(next_event(&mut events, ["rs", "us"]).await, ("us".to_owned(), b"\xa1b".to_vec(), false));
@@ -362,9 +342,8 @@ fn announcement(node: &str, addr: &str, services: &[&str]) -> Vec<u8> {
 
 #[tokio::test]
 async fn apps_of_blued_agents_are_listed_until_those_depart() {
-    let cluster =
-        cluster(&[Spec::new("alpha", &[REST]), Spec::new("bravo", &[REST]), Spec::new("old", &[])]).await;
-    let old = cluster.agents[2].control().node();
+    let cluster = Cluster::of([rest_only("alpha"), rest_only("bravo"), old_agent()]).start_in_process().await;
+    let old = cluster[2].control().node();
     // Within a second, and with folding allowed.
     for (addr, services) in [("a1", &["x.c"][..]), ("a2", &["x.c", "y.c"]), ("a3", &["x.c"])] {
         old.user_event("rs", announcement("old", addr, services), true).await.unwrap();
@@ -373,23 +352,23 @@ async fn apps_of_blued_agents_are_listed_until_those_depart() {
     // For an agent with a registry, the registry is authoritative.
     old.user_event("rs", announcement("bravo", "a4", &["x.c"]), true).await.unwrap();
     for index in [0, 1] {
-        assert_eq!(routed(&cluster, index, "x.c", 3).await, ["old a1", "old a2", "old a3"]);
+        assert_eq!(routed(&cluster[index], "x.c", 3).await, ["old a1", "old a2", "old a3"]);
     }
     old.user_event("us", &b"\xa2a1"[..], true).await.unwrap();
-    assert_eq!(routed(&cluster, 0, "x.c", 2).await, ["old a2", "old a3"]);
-    assert_eq!(routed(&cluster, 1, "y.c", 1).await, ["old a2"]);
+    assert_eq!(routed(&cluster[0], "x.c", 2).await, ["old a2", "old a3"]);
+    assert_eq!(routed(&cluster[1], "y.c", 1).await, ["old a2"]);
     old.leave().await.unwrap();
     for index in [0, 1] {
-        routed(&cluster, index, "x.c", 0).await;
-        routed(&cluster, index, "y.c", 0).await;
+        routed(&cluster[index], "x.c", 0).await;
+        routed(&cluster[index], "y.c", 0).await;
     }
 }
 
 #[tokio::test]
 async fn a_query_returns_the_rpc_address() {
-    let cluster = cluster(&[Spec::new("alpha", &[REST]), Spec::new("old", &[])]).await;
+    let cluster = Cluster::of([rest_only("alpha"), old_agent()]).start_in_process().await;
     let params = QueryParams { name: "qr".into(), ..QueryParams::default() };
-    let mut answers = cluster.agents[1].control().node().query(params).await.unwrap();
+    let mut answers = cluster[1].control().node().query(params).await.unwrap();
     let first = async {
         loop {
             if let QueryItem::Response { from, payload } = answers.next().await.expect("an answer") {
@@ -397,7 +376,7 @@ async fn a_query_returns_the_rpc_address() {
             }
         }
     };
-    let expected = ("alpha".to_owned(), cluster.rpc().to_string());
+    let expected = ("alpha".to_owned(), cluster[0].rpc().to_string());
     assert_eq!(tokio::time::timeout(TIMEOUT, first).await.unwrap(), expected);
 }
 
@@ -423,8 +402,8 @@ fn answered(seq: u8) -> Vec<u8> {
 
 #[tokio::test]
 async fn the_commands_of_rpc_have_the_names_of_go() {
-    let cluster = cluster(&[Spec::new("alpha", &[REST])]).await;
-    register(rest(&cluster, 0), "a", &["x.c"], &["y.c"]).await;
+    let agent = rest_only("alpha").start_in_process().await;
+    register(rest(&agent), "a", &["x.c"], &["y.c"]).await;
     let shaken = [&rpc_header("handshake", 0)[..], b"\x81\xa7Version\x01"].concat();
     let router = |service: &[u8], node: &[u8], addr: &[u8], checksum: &[u8]| {
         let addrs = [b"\x91\x82\xa4Addr", addr, b"\xa4Node", node].concat();
@@ -461,13 +440,13 @@ async fn the_commands_of_rpc_have_the_names_of_go() {
     ]
     .map(Vec::as_slice)
     .concat();
-    exchange(cluster.rpc(), &sent, &expected).await;
+    exchange(agent.rpc(), &sent, &expected).await;
 }
 
 #[tokio::test]
 async fn an_agent_without_rest_reports_it_and_goes_on() {
-    let cluster = cluster(&[Spec::new("alpha", &[])]).await;
-    let client = Client::connect(&cluster.rpc().to_string(), None).await.unwrap();
+    let agent = Agent::named("alpha").without("-http-addr").start_in_process().await;
+    let client = Client::connect(&agent.rpc().to_string(), None).await.unwrap();
     for error in [
         client.micro_apps().await.unwrap_err(),
         client.routers().await.unwrap_err(),
@@ -481,24 +460,14 @@ async fn an_agent_without_rest_reports_it_and_goes_on() {
     assert_eq!(client.members().await.unwrap().len(), 1);
 }
 
-/// Runs a command against an agent; returns its exit status and output.
-async fn run(words: &[&str], agent: SocketAddr) -> (Option<i32>, String) {
-    let (command, rest) = words.split_first().unwrap();
-    let rpc = format!("-rpc-addr={agent}");
-    let mut program = Command::new(env!("CARGO_BIN_EXE_tidings"));
-    program.args([command, rpc.as_str()]).args(rest);
-    let run = move || Process::spawn_with_stderr(&mut program).end();
-    tokio::task::spawn_blocking(run).await.unwrap()
-}
-
 #[tokio::test]
 async fn apps_and_routers_are_shown_on_the_command_line() {
-    let cluster = cluster(&[Spec::new("alpha", &[REST]), Spec::new("bravo", &[REST])]).await;
-    let [alpha, bravo] = [0, 1].map(|index| cluster.agents[index].server().local_addr());
-    assert_eq!(run(&["apps"], alpha).await, (Some(0), "[]\n".into()));
-    assert_eq!(run(&["routers"], alpha).await, (Some(0), "[]\n".into()));
-    register(rest(&cluster, 0), "a", &["x.c", "y.c"], &["z.c"]).await;
-    register(rest(&cluster, 0), "bb", &[], &[]).await;
+    let cluster = Cluster::of([rest_only("alpha"), rest_only("bravo")]).start_in_process().await;
+    let [alpha, bravo] = [&cluster[0], &cluster[1]];
+    assert_eq!(alpha.command("apps").merged().run_async().await.succeeds().stdout, "[]\n");
+    assert_eq!(alpha.command("routers").merged().run_async().await.succeeds().stdout, "[]\n");
+    register(rest(&cluster[0]), "a", &["x.c", "y.c"], &["z.c"]).await;
+    register(rest(&cluster[0]), "bb", &[], &[]).await;
     let apps = r#"[
   {
     "addr": "a",
@@ -517,11 +486,15 @@ async fn apps_and_routers_are_shown_on_the_command_line() {
   }
 ]
 "#;
-    assert_eq!(run(&["apps"], alpha).await, (Some(0), apps.into()));
+    assert_eq!(alpha.command("apps").merged().run_async().await.succeeds().stdout, apps);
     let text = "a   provides: x.c,y.c  consumes: z.c\nbb  provides:          consumes:\n";
-    assert_eq!(run(&["apps", "-format=text"], alpha).await, (Some(0), text.into()));
-    assert_eq!(run(&["apps"], bravo).await.1, "[]\n", "apps are known where they registered");
-    routed(&cluster, 1, "y.c", 1).await;
+    assert_eq!(alpha.command("apps -format=text").merged().run_async().await.succeeds().stdout, text);
+    assert_eq!(
+        bravo.command("apps").merged().run_async().await.stdout,
+        "[]\n",
+        "apps are known where they registered"
+    );
+    routed(&cluster[1], "y.c", 1).await;
     let router = |service| {
         format!(
             "  {{\n    \"service\": \"{service}\",\n    \"addrs\": [\n      {{\n        \"node\": \"alpha\",\n        \
@@ -529,43 +502,41 @@ async fn apps_and_routers_are_shown_on_the_command_line() {
         )
     };
     let routers = format!("[\n{},\n{}\n]\n", router("x.c"), router("y.c"));
-    assert_eq!(run(&["routers"], bravo).await, (Some(0), routers));
+    assert_eq!(bravo.command("routers").merged().run_async().await.succeeds().stdout, routers);
     let text = "x.c  alpha  a\ny.c  alpha  a\n";
-    assert_eq!(run(&["routers", "-format=text"], bravo).await, (Some(0), text.into()));
-    assert_eq!(run(&["routers", "-format=yaml"], alpha).await.0, Some(1));
+    assert_eq!(bravo.command("routers -format=text").merged().run_async().await.succeeds().stdout, text);
+    alpha.command("routers -format=yaml").run_async().await.fails_with(1);
 }
 
 #[tokio::test]
 async fn routers_are_taken_over_from_the_command_line() {
-    let cluster =
-        cluster(&[Spec::new("alpha", &[REST]), Spec::new("bravo", &[REST]), Spec::new("old", &[])]).await;
-    let [alpha, bravo, old] = [0, 1, 2].map(|index| cluster.agents[index].server().local_addr());
-    register(rest(&cluster, 0), "a", &["x.c"], &[]).await;
-    routed(&cluster, 1, "x.c", 1).await;
+    let cluster = Cluster::of([rest_only("alpha"), rest_only("bravo"), old_agent()]).start_in_process().await;
+    let [alpha, bravo, old] = [&cluster[0], &cluster[1], &cluster[2]];
+    register(rest(&cluster[0]), "a", &["x.c"], &[]).await;
+    routed(&cluster[1], "x.c", 1).await;
     // Only bravo receives it, forwarded by another member.
-    let client = Client::connect(&bravo.to_string(), None).await.unwrap();
+    let client = Client::connect(&bravo.rpc().to_string(), None).await.unwrap();
     let mut listed = client.routers().await.unwrap();
     listed[0].service = "w.c".into();
     listed[0].addrs[0].node = "old".into();
     client.update_routers(listed).await.unwrap();
     let unknown = "Warning: ignoring \"nobody\": `tidings members` lists no such node\n";
-    let sent = format!("{unknown}Successfully sync router table from {bravo}\n");
-    assert_eq!(run(&["sync", "nobody", "bravo"], alpha).await, (Some(0), sent));
+    let sent = format!("{unknown}Successfully sync router table from {}\n", bravo.rpc());
+    assert_eq!(alpha.command("sync nobody bravo").merged().run_async().await.succeeds().stdout, sent);
     let text = "w.c  old    a\nx.c  alpha  a\n";
-    assert_eq!(run(&["routers", "-format=text"], alpha).await, (Some(0), text.into()));
+    assert_eq!(alpha.command("routers -format=text").merged().run_async().await.succeeds().stdout, text);
 
     assert_eq!(
-        run(&["sync", "nobody"], alpha).await,
-        (Some(0), format!("{unknown}No router table is sync\n"))
+        alpha.command("sync nobody").merged().run_async().await.succeeds().stdout,
+        format!("{unknown}No router table is sync\n")
     );
-    let (status, sent) = run(&["sync"], alpha).await;
-    assert_eq!(status, Some(1));
+    let sent = alpha.command("sync").merged().run_async().await.fails_with(1).stdout;
     assert!(
         sent.starts_with("Usage: tidings sync")
             && sent.ends_with("\n\nAt least one member to sync must be specified.\n"),
         "{sent}"
     );
-    let (status, sent) = run(&["apps"], old).await;
+    let sent = old.command("apps").merged().run_async().await.fails_with(1).stdout;
     let expected = "Error retrieving apps: the REST API for apps is not enabled on this agent; start it with -rest-addr\n";
-    assert_eq!((status, sent.as_str()), (Some(1), expected));
+    assert_eq!(sent, expected);
 }
