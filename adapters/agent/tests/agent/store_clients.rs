@@ -1,47 +1,36 @@
 //! What current Consul clients expect of KV keys, sessions and transactions.
 
-use std::net::SocketAddr;
-
 use serde_json::{Value, json};
-use tidings::start::Agent;
 
-use crate::support::web::{Response, get, put};
-use crate::support::{Spec, agent};
+use crate::kit::{Agent, AgentBuilder, Http as _};
 
-async fn start() -> (Agent, SocketAddr) {
-    let flags = ["-dev", "-http-addr=127.0.0.1:0", "-dns-addr=127.0.0.1:0"];
-    let agent = agent(&Spec::new("alpha", &flags)).await;
-    let addr = agent.http().unwrap().addr();
-    (agent, addr)
+fn dev_agent() -> AgentBuilder {
+    Agent::named("alpha").arg("-dev").dns()
 }
 
 fn step(verb: &str, key: &str) -> Value {
     json!({"KV": {"Verb": verb, "Key": key, "Value": "eA=="}})
 }
 
-async fn txn(addr: SocketAddr, steps: &[Value]) -> Response {
-    put(addr, "/v1/txn", &json!(steps).to_string()).await
-}
-
 #[tokio::test]
 async fn a_transaction_has_up_to_128_operations() {
-    let (_agent, addr) = start().await;
+    let agent = dev_agent().start_in_process().await;
     let steps: Vec<Value> = (0..129).map(|n| step("set", &format!("k/{n}"))).collect();
-    let rejected = txn(addr, &steps).await;
+    let rejected = agent.put("/v1/txn", json!(steps)).await;
     assert_eq!(
         (rejected.status, &*rejected.text()),
         (413, "Transaction contains too many operations (129 > 128)")
     );
-    assert_eq!(get(addr, "/v1/kv/?keys").await.json(), json!([]));
-    assert_eq!(txn(addr, &steps[..128]).await.status, 200);
-    assert_eq!(get(addr, "/v1/kv/?keys").await.json().as_array().unwrap().len(), 128);
+    assert_eq!(agent.get("/v1/kv/?keys").await.json(), json!([]));
+    agent.put("/v1/txn", json!(steps[..128])).await.ok();
+    assert_eq!(agent.get("/v1/kv/?keys").await.json().as_array().unwrap().len(), 128);
 }
 
 #[tokio::test]
 async fn get_or_empty_sees_the_earlier_operations_of_its_transaction() {
-    let (_agent, addr) = start().await;
-    put(addr, "/v1/kv/ab", "1").await;
-    let missing = txn(addr, &[step("get-or-empty", "a")]).await.json();
+    let agent = dev_agent().start_in_process().await;
+    agent.put("/v1/kv/ab", "1").await;
+    let missing = agent.put("/v1/txn", json!([step("get-or-empty", "a")])).await.json();
     let empty =
         json!({"LockIndex": 0, "Key": "a", "Flags": 0, "Value": null, "CreateIndex": 0, "ModifyIndex": 0});
     assert_eq!((&missing["Results"], &missing["KnownLeader"]), (&json!([{ "KV": empty }]), &json!(true)));
@@ -54,15 +43,16 @@ async fn get_or_empty_sees_the_earlier_operations_of_its_transaction() {
         step("delete-tree", "a"),
         step("get-or-empty", "ab"),
     ];
-    let outcome = txn(addr, &steps).await.json();
+    let outcome = agent.put("/v1/txn", json!(steps)).await.json();
     let results =
         outcome["Results"].as_array().unwrap().iter().map(|it| json!([it["KV"]["Key"], it["KV"]["Value"]]));
     let expected = json!([["ab", "MQ=="], ["a", null], ["a", null], ["a", "eA=="], ["ab", null]]);
     assert_eq!(results.collect::<Value>(), expected);
 
     let stale = json!({"KV": {"Verb": "cas", "Key": "a", "Index": 1}});
-    let failed =
-        txn(addr, &[stale, step("get-or-empty", "a"), step("get-or-empty", ""), step("get", "a")]).await;
+    let failed = agent
+        .put("/v1/txn", json!([stale, step("get-or-empty", "a"), step("get-or-empty", ""), step("get", "a")]))
+        .await;
     let positions: Value =
         failed.json()["Errors"].as_array().unwrap().iter().map(|it| it["OpIndex"].clone()).collect();
     assert_eq!((failed.status, positions), (409, json!([0, 2, 3])));
@@ -122,21 +112,21 @@ fn assert_fields(found: &Value, expected: &Value, body: &str) {
 
 #[tokio::test]
 async fn every_session_field_takes_effect_or_is_rejected_by_name() {
-    let (_agent, addr) = start().await;
+    let agent = dev_agent().start_in_process().await;
     for (path, body) in [
         ("agent/check/register", r#"{"Name": "disk", "TTL": "1h", "Status": "passing"}"#),
         ("agent/service/register", r#"{"Name": "web", "Check": {"TTL": "1h", "Status": "passing"}}"#),
         ("catalog/register", r#"{"Node": "other", "Address": "192.0.2.1"}"#),
     ] {
-        assert_eq!(put(addr, &format!("/v1/{path}"), body).await.status, 200);
+        agent.put(&format!("/v1/{path}"), body).await.ok();
     }
     for (body, expected) in rows(SESSION_FIELDS) {
-        let response = put(addr, "/v1/session/create", body).await;
+        let response = agent.put("/v1/session/create", body).await;
         assert_eq!(response.status, if expected.is_ok() { 200 } else { 400 }, "{body}: {}", response.text());
         match expected {
             Ok(fields) => {
                 let path = format!("/v1/session/info/{}", response.json()["ID"].as_str().unwrap());
-                assert_fields(&get(addr, &path).await.json()[0], &fields, body);
+                assert_fields(&agent.get(&path).await.json()[0], &fields, body);
             }
             Err(error) => assert!(response.text().contains(error), "{body}: {}", response.text()),
         }
@@ -145,11 +135,11 @@ async fn every_session_field_takes_effect_or_is_rejected_by_name() {
 
 #[tokio::test]
 async fn every_transaction_field_takes_effect_or_is_rejected_by_name() {
-    let (_agent, addr) = start().await;
-    let session = put(addr, "/v1/session/create", "").await.json();
+    let agent = dev_agent().start_in_process().await;
+    let session = agent.put("/v1/session/create", "").await.json();
     let table = TRANSACTION_FIELDS.replace("SESSION", session["ID"].as_str().unwrap());
     for (body, expected) in rows(&table) {
-        let response = put(addr, "/v1/txn", &format!("[{body}]")).await;
+        let response = agent.put("/v1/txn", format!("[{body}]")).await;
         assert_eq!(response.status == 200, expected.is_ok(), "{body}: {}", response.text());
         match expected {
             Ok(fields) => assert_fields(&response.json()["Results"][0]["KV"], &fields, body),
@@ -160,13 +150,13 @@ async fn every_transaction_field_takes_effect_or_is_rejected_by_name() {
 
 #[tokio::test]
 async fn a_blocking_query_on_locks_returns_when_a_lock_is_released() {
-    let (_agent, addr) = start().await;
-    let created = put(addr, "/v1/session/create", "").await.json();
+    let agent = dev_agent().start_in_process().await;
+    let created = agent.put("/v1/session/create", "").await.json();
     let session = created["ID"].as_str().unwrap();
-    put(addr, &format!("/v1/kv/job?acquire={session}"), "").await;
-    let locks = get(addr, "/v1/session/locks").await;
+    agent.put(&format!("/v1/kv/job?acquire={session}"), "").await;
+    let locks = agent.get("/v1/session/locks").await;
     assert_eq!(locks.json(), json!({ session: ["job"] }));
     let wait = format!("/v1/session/locks?index={}&wait=5m", locks.headers["x-consul-index"]);
     let release = format!("/v1/kv/job?release={session}");
-    assert_eq!(tokio::join!(get(addr, &wait), put(addr, &release, "")).0.json(), json!({}));
+    assert_eq!(tokio::join!(agent.get(&wait), agent.put(&release, "")).0.json(), json!({}));
 }
