@@ -1,15 +1,13 @@
 //! Queries as `dig` sends them, and answers as it prints them.
 
 use std::net::{IpAddr, SocketAddr};
-use std::time::Duration;
 
 use hickory_proto::op::Message;
 use hickory_proto::rr::{RData, Record};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpStream, UdpSocket};
 
-/// The longest an answer is awaited.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) use crate::kit::wait::TIMEOUT;
 
 /// A question.
 #[derive(Clone, Debug)]

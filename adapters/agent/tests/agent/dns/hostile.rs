@@ -12,9 +12,10 @@ use tidings_tokio::{Handle, Options, spawn};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpStream, UdpSocket};
 
-use super::client::{Question, TIMEOUT};
-use crate::support::agent;
-use crate::support::dns::client::{dns, put, spec};
+use super::agent_at;
+use super::client::Question;
+use crate::kit::Http as _;
+use crate::kit::wait::TIMEOUT;
 
 /// A server over a node, with limits of its own, and recursors.
 pub(crate) fn limited(limits: Limits, recursors: &[SocketAddr]) -> (Handle, Server) {
@@ -71,11 +72,11 @@ async fn settles(socket: &UdpSocket, server: SocketAddr) -> Vec<Vec<u8>> {
 
 #[tokio::test]
 async fn whatever_is_sent_the_answer_is_well_formed_or_there_is_none() {
-    let agent = agent(&spec("alpha", "127.0.1.5", &[])).await;
+    let agent = agent_at("alpha", "127.0.1.5").start_in_process().await;
     for n in 1..=30 {
         let body =
             format!(r#"{{"ID":"web{n}","Name":"web","Port":{n},"Address":"10.0.0.{n}","Tags":["a b"]}}"#);
-        put(&agent, "/v1/agent/service/register", &body).await;
+        agent.put("/v1/agent/service/register", &body).await.ok();
     }
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let seeds: Vec<Vec<u8>> = [
@@ -110,9 +111,9 @@ async fn whatever_is_sent_the_answer_is_well_formed_or_there_is_none() {
                 }
                 packet
             };
-            socket.send_to(&packet, agent.dns().unwrap().addr()).await.unwrap();
+            socket.send_to(&packet, agent.dns()).await.unwrap();
         }
-        for answer in settles(&socket, dns(&agent)).await {
+        for answer in settles(&socket, agent.dns()).await {
             let message = Message::from_vec(&answer).unwrap_or_else(|error| panic!("{error}: {answer:02x?}"));
             assert!(answer[2] & 0x80 != 0, "it is an answer");
             assert_eq!(
@@ -147,8 +148,8 @@ async fn closed(mut stream: TcpStream) {
 
 #[tokio::test]
 async fn a_stream_carries_one_question_after_another() {
-    let agent = agent(&spec("alpha", "127.0.1.6", &[])).await;
-    let mut stream = TcpStream::connect(dns(&agent)).await.unwrap();
+    let agent = agent_at("alpha", "127.0.1.6").start_in_process().await;
+    let mut stream = TcpStream::connect(agent.dns()).await.unwrap();
     let query = Question::of(&["alpha.node.consul"]).bytes();
     for _ in 0..3 {
         send(&mut stream, &query).await;
@@ -163,7 +164,7 @@ async fn a_stream_carries_one_question_after_another() {
     // An answer, and a question larger than any.
     send(&mut stream, &[&[0, 0, 0x80][..], &[0; 9]].concat()).await;
     closed(stream).await;
-    let mut stream = TcpStream::connect(dns(&agent)).await.unwrap();
+    let mut stream = TcpStream::connect(agent.dns()).await.unwrap();
     stream.write_all(&[0xff, 0xff]).await.unwrap();
     closed(stream).await;
 }

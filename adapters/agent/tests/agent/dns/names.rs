@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 
 use serde_json::json;
-use tidings_test_support::wait::until_async;
 
 use super::client::{DnsResponse, Question};
-use crate::support::web::send;
-use crate::support::{Agent, many_ips_or_skip, own_ip};
+use crate::kit::wait::until_async;
+use crate::kit::{Agent, Http as _, needs, own_ip};
 
 /// Each node, and whether it keeps its name in SRV targets. The Nth one has an instance on port N.
 const NODES: [(&str, bool); 14] = [
@@ -31,7 +30,7 @@ const NODES: [(&str, bool); 14] = [
 const AGENTS: usize = 4;
 
 async fn ask(agent: &Agent, words: &[&str]) -> DnsResponse {
-    Question::of(&[words, &["+tcp"]].concat()).send(agent.process.shown("DNS addr")).await
+    Question::of(&[words, &["+tcp"]].concat()).send(agent.dns()).await
 }
 
 /// The last word of each record.
@@ -49,9 +48,7 @@ async fn assert_resolves(agent: &Agent, name: &str, address: &str) {
 
 #[tokio::test]
 async fn names_in_responses_lead_to_the_right_host() {
-    if !many_ips_or_skip() {
-        return;
-    }
+    needs!(MANY_IPS);
     let addresses: [String; NODES.len()] =
         std::array::from_fn(|at| if at < AGENTS { own_ip().to_string() } else { format!("10.0.0.{at}") });
     let mut agents = Vec::new();
@@ -59,21 +56,24 @@ async fn names_in_responses_lead_to_the_right_host() {
         if number <= AGENTS {
             let config = json!({"dns_addr": format!("{address}:8600"), "node_meta": {"n": number.to_string()},
                 "service": {"name": "db", "port": number}});
-            let mut flags =
-                vec![format!("-node={node}"), format!("-bind={address}"), "-data-dir=data".to_owned()];
-            flags.push(if number == 1 { "-store".to_owned() } else { format!("-join={}", addresses[0]) });
-            agents.push(Agent::start(&config, &Vec::from_iter(flags.iter().map(String::as_str))));
+            let role = if number == 1 { "-store".to_owned() } else { format!("-join={}", addresses[0]) };
+            agents.push(
+                Agent::named(node)
+                    .config(&config)
+                    .data_dir()
+                    .args([format!("-bind={address}"), role])
+                    .start(),
+            );
         } else {
             let body = json!({"Node": node, "Address": address, "NodeMeta": {"n": number.to_string()},
                 "Service": {"Service": "db", "Port": number}});
-            let response = send(agents[0].http, "PUT", "/v1/catalog/register", &[], &body.to_string()).await;
-            assert_eq!(response.status, 200, "{node}: {}", response.text());
+            agents[0].put("/v1/catalog/register", body).await.ok();
         }
     }
     let agent = &agents[0];
     let is_complete = async || ask(agent, &["db.service.consul"]).await.answers().len() == NODES.len();
     until_async("the agent knows all instances", is_complete).await;
-    send(agent.http, "POST", "/v1/query", &[], r#"{"Name": "db", "Service": {"Service": "db"}}"#).await;
+    agent.post("/v1/query", r#"{"Name": "db", "Service": {"Service": "db"}}"#).await;
 
     for name in ["db.service.consul", "db.query.consul"] {
         let response = ask(agent, &[name, "SRV"]).await;

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use serde_json::Value;
-use tidings::start::Agent;
 
+use super::agent_at;
 use super::client::{DnsResponse, Question};
-use crate::support::dns::client::{dns, put, spec};
-use crate::support::web::send;
-use crate::support::{Spec, agent, cluster, differences, many_ips_or_skip};
+use crate::kit::recordings::differences;
+use crate::kit::wait::until_async;
+use crate::kit::{Cluster, Http as _, InProcessAgent, needs};
 
 const SETUP: &str = include_str!("../../vectors/consul/dns_setup.jsonl");
 const LOOKUPS: &str = include_str!("../../vectors/consul/dns.jsonl");
@@ -80,37 +80,23 @@ async fn repeat(case: &Value, server: SocketAddr, wrong: &mut Vec<String>) {
     }
 }
 
-async fn prepare(agent: &Agent, query: &str) {
-    assert_eq!(send(agent.http().unwrap().addr(), "POST", "/v1/query", &[], query).await.status, 200);
-}
-
 /// Waits until an agent lists the same services as another.
-async fn agree(one: &Agent, other: &Agent) {
-    loop {
-        let mut seen = Vec::new();
-        for agent in [one, other] {
-            let addr = agent.http().unwrap().addr();
-            seen.push(
-                send(addr, "GET", "/v1/health/state/any", &[], "").await.json().as_array().unwrap().len(),
-            );
-            seen.push(send(addr, "GET", "/v1/catalog/services", &[], "").await.body.len());
-        }
-        if seen[..2] == seen[2..] {
-            return;
-        }
-    }
+async fn agree(one: &InProcessAgent, other: &InProcessAgent) {
+    let sizes = async |agent: &InProcessAgent| {
+        let checks = agent.get("/v1/health/state/any").await.json().as_array().unwrap().len();
+        (checks, agent.get("/v1/catalog/services").await.body.len())
+    };
+    until_async("the agents list the same services", async || sizes(one).await == sizes(other).await).await;
 }
 
 #[tokio::test]
 async fn names_are_looked_up_as_recorded() {
-    if !many_ips_or_skip() {
-        return;
-    }
-    let specs = [
-        spec("alpha", "127.0.1.1", &["-node-meta=os=linux", "-node-meta=rack=r1"]),
-        spec("bravo", "127.0.1.2", &["-node-meta=rack=r2"]),
+    needs!(MANY_IPS);
+    let members = [
+        agent_at("alpha", "127.0.1.1").flags("-node-meta=os=linux -node-meta=rack=r1"),
+        agent_at("bravo", "127.0.1.2").flags("-node-meta=rack=r2"),
     ];
-    let cluster = cluster(&specs).await;
+    let cluster = Cluster::of(members).start_in_process().await;
     let [alpha, bravo] = &cluster.agents[..] else { unreachable!() };
     let at = |case: &Value| if case["at"] == "alpha" { alpha } else { bravo };
     let maintenance = "/v1/agent/service/maintenance";
@@ -118,83 +104,85 @@ async fn names_are_looked_up_as_recorded() {
         let path = case["path"].as_str().unwrap();
         let body = case["request_body"].to_string();
         if path == "/v1/query" {
-            prepare(at(&case), &body).await;
+            at(&case).post("/v1/query", &body).await.ok();
         } else if !path.starts_with(maintenance) {
             // Maintenance comes later in the recording.
-            put(at(&case), path, &body).await;
+            at(&case).put(path, &body).await.ok();
         }
     }
     agree(alpha, bravo).await;
     let mut wrong = Vec::new();
     for case in lines(LOOKUPS) {
         match case["id"].as_str().unwrap() {
-            "svc-after-maint" => put(alpha, &format!("{maintenance}/web1?enable=true"), "").await,
-            "svc-node-maint" => put(alpha, "/v1/agent/maintenance?enable=true", "").await,
+            "svc-after-maint" => {
+                alpha.put(&format!("{maintenance}/web1?enable=true"), "").await.ok();
+            }
+            "svc-node-maint" => {
+                alpha.put("/v1/agent/maintenance?enable=true", "").await.ok();
+            }
             _ => {}
         }
-        repeat(&case, dns(at(&case)), &mut wrong).await;
+        repeat(&case, at(&case).dns(), &mut wrong).await;
     }
     assert!(wrong.is_empty(), "{} cases\n{}", wrong.len(), wrong.join("\n"));
 }
 
 /// The services of the recorded agent with other settings.
-async fn register_more(agent: &Agent) {
+async fn register_more(agent: &InProcessAgent) {
     for n in 1..=12 {
         let status = ["critical", "passing", "warning"][n % 3];
         let body = format!(
             r#"{{"ID":"web{n}","Name":"web","Port":{},"Address":"10.4.0.{n}","Check":{{"TTL":"60m","Status":"{status}"}}}}"#,
             79 + n
         );
-        put(agent, "/v1/agent/service/register", &body).await;
+        agent.put("/v1/agent/service/register", &body).await.ok();
     }
     for body in [
         r#"{"Name":"db-primary","Port":1,"Address":"10.4.1.1"}"#,
         r#"{"Name":"cn","Port":1,"Address":"www.example.com"}"#,
     ] {
-        put(agent, "/v1/agent/service/register", body).await;
+        agent.put("/v1/agent/service/register", body).await.ok();
     }
-    prepare(agent, r#"{"Name":"pq","Service":{"Service":"web"}}"#).await;
+    agent.post("/v1/query", r#"{"Name":"pq","Service":{"Service":"web"}}"#).await.ok();
 }
 
 #[tokio::test]
 async fn settings_change_what_is_answered_as_recorded() {
-    let refusing = agent(&spec("refusing", "127.0.1.4", &[])).await;
+    let refusing = agent_at("refusing", "127.0.1.4").start_in_process().await;
     let mut wrong = Vec::new();
-    let mut started: Option<(Value, Agent)> = None;
+    let mut started: Option<(Value, InProcessAgent)> = None;
     for case in lines(CONFIGURED) {
         let mut config = case["config"].clone();
         if !config["recursors"].is_null() {
-            config["recursors"] = serde_json::json!([dns(&refusing).to_string()]);
+            config["recursors"] = serde_json::json!([refusing.dns().to_string()]);
         }
         if started.as_ref().is_none_or(|(known, _)| *known != config) {
-            let json: &'static str = config.to_string().leak();
-            let spec = Spec { json: Some(json), ..spec("charlie", "127.0.1.3", &[]) };
-            let agent = agent(&spec).await;
+            let agent = agent_at("charlie", "127.0.1.3").config(&config).start_in_process().await;
             register_more(&agent).await;
             started = Some((config, agent));
         }
         let Some((_, agent)) = &started else { unreachable!() };
-        repeat(&case, dns(agent), &mut wrong).await;
+        repeat(&case, agent.dns(), &mut wrong).await;
     }
     assert!(wrong.is_empty(), "{} cases\n{}", wrong.len(), wrong.join("\n"));
 }
 
 #[tokio::test]
 async fn names_that_lead_back_to_themselves_come_to_an_end() {
-    let agent = agent(&spec("alpha", "127.0.1.12", &[])).await;
+    let agent = agent_at("alpha", "127.0.1.12").start_in_process().await;
     for (name, address) in [
         ("self", "self.service.consul"),
         ("ping", "Pong.service.consul"),
         ("pong", "ping.service.dc1.consul"),
     ] {
         let body = format!(r#"{{"Name":"{name}","Port":1,"Address":"{address}"}}"#);
-        put(&agent, "/v1/agent/service/register", &body).await;
+        agent.put("/v1/agent/service/register", &body).await.ok();
     }
     for name in ["ping.service.consul", "pong.service.consul"] {
-        let answer = Question::of(&[name]).send(dns(&agent)).await;
+        let answer = Question::of(&[name]).send(agent.dns()).await;
         assert_eq!((answer.rcode(), answer.answers().len()), ("NOERROR", 0), "{name}");
     }
-    let answer = Question::of(&["+tcp", "ping.service.consul", "SRV"]).send(dns(&agent)).await;
+    let answer = Question::of(&["+tcp", "ping.service.consul", "SRV"]).send(agent.dns()).await;
     assert_eq!(answer.answers(), ["ping.service.consul. 0 IN SRV 1 1 1 Pong.service.consul."]);
-    assert_eq!(Question::of(&["self.service.consul", "SRV"]).send(dns(&agent)).await.rcode(), "NOERROR");
+    assert_eq!(Question::of(&["self.service.consul", "SRV"]).send(agent.dns()).await.rcode(), "NOERROR");
 }

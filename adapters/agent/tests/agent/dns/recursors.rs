@@ -6,17 +6,17 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use hickory_proto::op::Message;
+use serde_json::json;
 use tidings::dns::Limits;
 use tidings::log::Level;
-use tidings::start::Agent;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::task::JoinSet;
 
+use super::agent_at;
 use super::client::{Question, by_datagram};
 use super::hostile::{limited, receive, send};
-use crate::support::dns::client::{dns, put, spec};
-use crate::support::{Spec, agent, own_addr};
+use crate::kit::{AgentBuilder, Http as _, InProcessAgent, own_addr};
 
 /// The answer to a query: an address, or a code.
 fn answer_to(query: &[u8], rcode: u8, addr: [u8; 4]) -> Vec<u8> {
@@ -51,10 +51,10 @@ async fn upstream(respond: impl Fn(&[u8]) -> Vec<Vec<u8>> + Send + 'static) -> S
 }
 
 /// Settings with short time-outs that still suffice on a busy machine.
-fn impatient(name: &'static str, ip: &str, recursors: &[SocketAddr]) -> Spec {
-    let flags: Vec<String> = recursors.iter().map(|addr| format!("-recursor={addr}")).collect();
-    let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
-    Spec { json: Some(r#"{"dns_config": {"recursor_timeout": "2s"}}"#), ..spec(name, ip, &flags) }
+fn impatient(ip: &str, recursors: &[SocketAddr]) -> AgentBuilder {
+    agent_at("alpha", ip)
+        .config(&json!({"dns_config": {"recursor_timeout": "2s"}}))
+        .args(recursors.iter().map(|addr| format!("-recursor={addr}")))
 }
 
 #[tokio::test]
@@ -71,15 +71,15 @@ async fn recursors_are_tried_one_after_another_until_one_answers() {
         vec![wrong_number, wrong_question, b"junk".to_vec(), right]
     })
     .await;
-    let agent = agent(&impatient("alpha", "127.0.1.7", &[silent, refusing, honest])).await;
-    let answer = Question::of(&["www.example.com"]).send(dns(&agent)).await;
+    let agent = impatient("127.0.1.7", &[silent, refusing, honest]).start_in_process().await;
+    let answer = Question::of(&["www.example.com"]).send(agent.dns()).await;
     assert_eq!(answer.answers(), ["www.example.com. 60 IN A 192.0.2.1"]);
     assert_eq!(answer.flags(), ["qr", "rd", "ra"]);
     // Our domain is still answered here; other names go to the recursor.
-    let answer = Question::of(&["alpha.node.consul"]).send(dns(&agent)).await;
+    let answer = Question::of(&["alpha.node.consul"]).send(agent.dns()).await;
     assert_eq!((answer.answers().len(), answer.flags()), (1, vec!["qr", "aa", "rd", "ra"]));
-    assert_eq!(Question::of(&["nobody.node.consul"]).send(dns(&agent)).await.rcode(), "NXDOMAIN");
-    let answer = Question::of(&["-x", "203.0.113.5"]).send(dns(&agent)).await;
+    assert_eq!(Question::of(&["nobody.node.consul"]).send(agent.dns()).await.rcode(), "NXDOMAIN");
+    let answer = Question::of(&["-x", "203.0.113.5"]).send(agent.dns()).await;
     assert_eq!((answer.rcode(), answer.flags()), ("NOERROR", vec!["qr", "rd", "ra"]));
 }
 
@@ -87,9 +87,9 @@ async fn recursors_are_tried_one_after_another_until_one_answers() {
 async fn when_no_recursor_answers_the_question_fails() {
     let silent = upstream(|_| Vec::new()).await;
     let refusing = upstream(|query| vec![answer_to(query, 5, [0; 4])]).await;
-    let agent = agent(&impatient("alpha", "127.0.1.8", &[own_addr(), refusing, silent])).await;
+    let agent = impatient("127.0.1.8", &[own_addr(), refusing, silent]).start_in_process().await;
     for words in [&["www.example.com"][..], &["-x", "203.0.113.5"], &["+tcp", "www.example.com"]] {
-        let answer = Question::of(words).send(dns(&agent)).await;
+        let answer = Question::of(words).send(agent.dns()).await;
         assert_eq!((answer.rcode(), answer.flags()), ("SERVFAIL", vec!["qr", "rd", "ra"]), "{words:?}");
         assert_eq!(answer.payload(), Some(1232));
     }
@@ -98,11 +98,11 @@ async fn when_no_recursor_answers_the_question_fails() {
 #[tokio::test]
 async fn names_of_others_are_followed() {
     let honest = upstream(|query| vec![answer_to(query, 0, [192, 0, 2, 1])]).await;
-    let agent = agent(&impatient("alpha", "127.0.1.10", &[honest])).await;
+    let agent = impatient("127.0.1.10", &[honest]).start_in_process().await;
     let body = r#"{"Name":"db","Port":5432,"Address":"db.example.com"}"#;
-    put(&agent, "/v1/agent/service/register", body).await;
+    agent.put("/v1/agent/service/register", body).await.ok();
     let body = r#"{"Node":"ext","Address":"www.example.com","Service":{"Service":"www","Port":443}}"#;
-    put(&agent, "/v1/catalog/register", body).await;
+    agent.put("/v1/catalog/register", body).await.ok();
     for (words, answers, additionals) in [
         (&["db.service.consul"][..], &["db.service.consul. 0 IN A 192.0.2.1"][..], &[][..]),
         (&["ext.node.consul"], &["ext.node.consul. 0 IN A 192.0.2.1"], &[]),
@@ -113,7 +113,7 @@ async fn names_of_others_are_followed() {
         ),
         (&["db.service.consul", "AAAA"], &[], &[]),
     ] {
-        let answer = Question::of(words).send(dns(&agent)).await;
+        let answer = Question::of(words).send(agent.dns()).await;
         assert_eq!(answer.answers(), answers, "{words:?}");
         assert_eq!(answer.additionals(), additionals, "{words:?}");
         assert_eq!(answer.flags(), ["qr", "aa", "rd", "ra"]);
@@ -132,8 +132,8 @@ async fn a_tcp_query_is_forwarded_over_tcp() {
         stream.write_all(&(answer.len() as u16).to_be_bytes()).await.unwrap();
         stream.write_all(&answer).await.unwrap();
     });
-    let agent = agent(&impatient("alpha", "127.0.1.11", &[addr])).await;
-    let answer = Question::of(&["+tcp", "www.example.com"]).send(dns(&agent)).await;
+    let agent = impatient("127.0.1.11", &[addr]).start_in_process().await;
+    let answer = Question::of(&["+tcp", "www.example.com"]).send(agent.dns()).await;
     assert_eq!(answer.answers(), ["www.example.com. 60 IN A 192.0.2.7"]);
 }
 
@@ -180,10 +180,13 @@ async fn an_answer_that_does_not_fit_is_fetched_over_tcp() {
             stream.write_all(&answer).await.unwrap();
         }
     });
-    let agent = agent(&impatient("alpha", "127.0.1.13", &[addr])).await;
-    put(&agent, "/v1/agent/service/register", r#"{"Name":"db","Port":1,"Address":"db.example.com"}"#).await;
-    assert_eq!(Question::of(&["db.service.consul"]).send(dns(&agent)).await.answers().len(), 40);
-    assert_eq!(Question::of(&["+noedns", "db.service.consul"]).send(dns(&agent)).await.answers().len(), 3);
+    let agent = impatient("127.0.1.13", &[addr]).start_in_process().await;
+    agent
+        .put("/v1/agent/service/register", r#"{"Name":"db","Port":1,"Address":"db.example.com"}"#)
+        .await
+        .ok();
+    assert_eq!(Question::of(&["db.service.consul"]).send(agent.dns()).await.answers().len(), 40);
+    assert_eq!(Question::of(&["+noedns", "db.service.consul"]).send(agent.dns()).await.answers().len(), 3);
 }
 
 #[tokio::test]
@@ -199,17 +202,20 @@ async fn a_server_that_does_not_know_edns_is_queried_without() {
         vec![answer]
     })
     .await;
-    let agent = agent(&impatient("alpha", "127.0.1.14", &[old])).await;
-    let answer = Question::of(&["www.example.com"]).send(dns(&agent)).await;
+    let agent = impatient("127.0.1.14", &[old]).start_in_process().await;
+    let answer = Question::of(&["www.example.com"]).send(agent.dns()).await;
     assert_eq!(answer.answers(), ["www.example.com. 60 IN A 192.0.2.1"]);
 }
 
 #[tokio::test]
 async fn a_question_that_waits_holds_up_no_other() {
     let silent = upstream(|_| Vec::new()).await;
-    let agent = agent(&impatient("alpha", "127.0.1.15", &[silent])).await;
-    put(&agent, "/v1/agent/service/register", r#"{"Name":"db","Port":1,"Address":"db.example.com"}"#).await;
-    let mut stream = TcpStream::connect(dns(&agent)).await.unwrap();
+    let agent = impatient("127.0.1.15", &[silent]).start_in_process().await;
+    agent
+        .put("/v1/agent/service/register", r#"{"Name":"db","Port":1,"Address":"db.example.com"}"#)
+        .await
+        .ok();
+    let mut stream = TcpStream::connect(agent.dns()).await.unwrap();
     for name in ["www.example.com", "db.service.consul", "alpha.node.consul"] {
         send(&mut stream, &Question::of(&[name]).bytes()).await;
     }
@@ -247,7 +253,7 @@ fn forward_to(socket: UdpSocket, agent: SocketAddr, merges: bool) -> Arc<AtomicU
     count
 }
 
-fn loop_warnings(agent: &Agent) -> Vec<String> {
+fn loop_warnings(agent: &InProcessAgent) -> Vec<String> {
     let lines = agent.control().log().subscribe(Level::Warn, "test".into()).backlog;
     lines.iter().map(|line| line.text.to_string()).filter(|text| text.contains("forwarding loop")).collect()
 }
@@ -257,8 +263,8 @@ async fn a_forwarding_loop_is_cut_and_logged() {
     for merges in [true, false] {
         let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
         let forwarder = socket.local_addr().unwrap();
-        let agent = agent(&impatient("alpha", "127.0.1.16", &[forwarder])).await;
-        let count = forward_to(socket, dns(&agent), merges);
+        let agent = impatient("127.0.1.16", &[forwarder]).start_in_process().await;
+        let count = forward_to(socket, agent.dns(), merges);
         assert_eq!(Question::of(&["-x", "10.9.9.9"]).send(forwarder).await.rcode(), "NXDOMAIN");
         assert!(count.load(Ordering::Relaxed) < 40, "{count:?} queries");
         let warnings = loop_warnings(&agent);
@@ -271,12 +277,12 @@ async fn a_forwarding_loop_is_cut_and_logged() {
 async fn the_next_recursor_answers_after_a_loop() {
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let honest = upstream(|query| vec![answer_to(query, 0, [192, 0, 2, 1])]).await;
-    let agent = agent(&impatient("alpha", "127.0.1.17", &[socket.local_addr().unwrap(), honest])).await;
-    forward_to(socket, dns(&agent), false);
-    let answer = Question::of(&["www.example.com"]).send(dns(&agent)).await;
+    let agent = impatient("127.0.1.17", &[socket.local_addr().unwrap(), honest]).start_in_process().await;
+    forward_to(socket, agent.dns(), false);
+    let answer = Question::of(&["www.example.com"]).send(agent.dns()).await;
     assert_eq!(answer.answers(), ["www.example.com. 60 IN A 192.0.2.1"]);
     assert_eq!(loop_warnings(&agent).len(), 1);
-    let late_probe = Question::of(&["loop-check-1.www.example.com"]).send(dns(&agent)).await;
+    let late_probe = Question::of(&["loop-check-1.www.example.com"]).send(agent.dns()).await;
     assert_eq!(late_probe.rcode(), "NXDOMAIN", "it is not forwarded");
 }
 
@@ -289,8 +295,8 @@ async fn identical_queries_to_a_slow_recursor_are_not_a_loop() {
         Vec::from_iter(is_retry.then(|| answer_to(query, 0, [192, 0, 2, 1])))
     })
     .await;
-    let agent = agent(&impatient("alpha", "127.0.1.18", &[slow])).await;
-    let (mut clients, server) = (JoinSet::new(), dns(&agent));
+    let agent = impatient("127.0.1.18", &[slow]).start_in_process().await;
+    let (mut clients, server) = (JoinSet::new(), agent.dns());
     for _ in 0..20 {
         clients.spawn(async move { Question::of(&["www.example.com"]).send(server).await.answers().len() });
     }

@@ -2,16 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use tidings::start::Agent;
-
 use super::client::Question;
-use crate::support::dns::client::dns;
-use crate::support::{Spec, cluster, many_ips_or_skip};
+use crate::kit::wait::poll_async;
+use crate::kit::{Agent, Cluster, InProcessAgent, needs};
 
 /// The servers that an agent names, and where they are.
-async fn servers(agent: &Agent) -> (BTreeSet<String>, BTreeSet<String>) {
+async fn servers(agent: &InProcessAgent) -> (BTreeSet<String>, BTreeSet<String>) {
     let last = |record: String| record.rsplit(' ').next().map(str::to_owned).unwrap_or_default();
-    let mut addr = dns(agent);
+    let mut addr = agent.dns();
     if addr.ip().is_unspecified() {
         // The answer must come from the address that was queried.
         addr.set_ip([127, 0, 1, 22].into());
@@ -23,21 +21,19 @@ async fn servers(agent: &Agent) -> (BTreeSet<String>, BTreeSet<String>) {
 
 #[tokio::test]
 async fn agents_that_others_can_query_are_named_as_servers() {
-    if !many_ips_or_skip() {
-        return;
-    }
+    needs!(MANY_IPS);
     // Each but the last answers where it gossips; that one answers elsewhere.
-    let spec = |name, ip: &str, dns: &str| {
-        Spec::new(name, &[&format!("-bind={ip}:0"), &format!("-dns-addr={dns}:0")])
+    let member = |name, ip: &str, dns: &str| {
+        Agent::named(name).without("-http-addr").flags(&format!("-bind={ip}:0 -dns-addr={dns}:0"))
     };
-    let specs = [
-        spec("one", "127.0.1.21", "127.0.1.21"),
-        spec("two", "127.0.1.22", "0.0.0.0"),
-        spec("three", "127.0.1.23", "127.0.1.23"),
-        spec("four", "127.0.1.24", "127.0.1.24"),
-        spec("local", "127.0.1.25", "127.0.0.1"),
+    let members = [
+        member("one", "127.0.1.21", "127.0.1.21"),
+        member("two", "127.0.1.22", "0.0.0.0"),
+        member("three", "127.0.1.23", "127.0.1.23"),
+        member("four", "127.0.1.24", "127.0.1.24"),
+        member("local", "127.0.1.25", "127.0.0.1"),
     ];
-    let cluster = cluster(&specs).await;
+    let cluster = Cluster::of(members).start_in_process().await;
     let address = |name: &str| match name.split('.').next() {
         Some("one") => "127.0.1.21".to_owned(),
         Some("two") => "127.0.1.22".to_owned(),
@@ -45,16 +41,16 @@ async fn agents_that_others_can_query_are_named_as_servers() {
         Some("four") => "127.0.1.24".to_owned(),
         _ => "127.0.1.25".to_owned(),
     };
-    for (agent, spec) in cluster.agents.iter().zip(["one", "two", "three", "four", "local"]) {
+    for agent in &cluster.agents {
+        let node = &agent.name;
         // The agents' own records take a moment to arrive.
-        let (named, addresses) = loop {
-            let (named, addresses) = servers(agent).await;
-            if named.len() == 3 {
-                break (named, addresses);
-            }
-        };
-        assert!(named.contains(&format!("{spec}.node.dc1.consul.")), "{spec} names {named:?}");
-        assert!(spec == "local" || !named.contains("local.node.dc1.consul."), "{spec} names {named:?}");
-        assert_eq!(addresses, named.iter().map(|name| address(name)).collect(), "{spec}");
+        let (named, addresses) = poll_async(async || {
+            let found = servers(agent).await;
+            if found.0.len() == 3 { Ok(found) } else { Err(format!("{node} names {found:?}")) }
+        })
+        .await;
+        assert!(named.contains(&format!("{node}.node.dc1.consul.")), "{node} names {named:?}");
+        assert!(node == "local" || !named.contains("local.node.dc1.consul."), "{node} names {named:?}");
+        assert_eq!(addresses, named.iter().map(|name| address(name)).collect(), "{node}");
     }
 }

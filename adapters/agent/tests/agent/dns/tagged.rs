@@ -2,13 +2,13 @@
 
 use serde_json::{Value, json};
 
+use super::agent_at;
 use super::client::Question;
-use crate::support::agent;
-use crate::support::dns::client::{dns, put, spec};
+use crate::kit::Http as _;
 
 #[tokio::test]
 async fn a_tagged_address_answers_for_its_ip_version() {
-    let agent = agent(&spec("a", "127.0.1.31", &[])).await;
+    let agent = agent_at("a", "127.0.1.31").start_in_process().await;
     let tagged = |tag: &str, address: &str| json!({ tag: { "Address": address, "Port": 1 } });
     for (name, address, tags) in [
         ("dual", "10.0.0.2", tagged("lan_ipv6", "fd00::2")),
@@ -25,12 +25,14 @@ async fn a_tagged_address_answers_for_its_ip_version() {
             "Node": "n", "Address": "10.0.0.1", "TaggedAddresses": { "lan_ipv6": "fd00::1" },
             "Service": { "Service": name, "Address": address, "Port": 1, "TaggedAddresses": tags },
         });
-        put(&agent, "/v1/catalog/register", &body.to_string()).await;
+        agent.put("/v1/catalog/register", &body).await.ok();
     }
-    put(&agent, "/v1/agent/service/register", r#"{"Name": "alias", "Address": "dual.service.consul"}"#).await;
+    agent
+        .put("/v1/agent/service/register", r#"{"Name": "alias", "Address": "dual.service.consul"}"#)
+        .await
+        .ok();
     for (name, service) in [("q", "mixed"), ("circle", "queried")] {
-        let query = json!({"Name": name, "Service": {"Service": service}}).to_string();
-        crate::support::web::send(agent.http().unwrap().addr(), "POST", "/v1/query", &[], &query).await;
+        agent.post("/v1/query", json!({"Name": name, "Service": {"Service": service}})).await;
     }
 
     let data = |records: Vec<String>| {
@@ -51,10 +53,10 @@ async fn a_tagged_address_answers_for_its_ip_version() {
         ("q.query", "10.0.0.1", "fd00::7"),
     ] {
         let name = format!("{name}.consul");
-        let answers = async |kind| Question::of(&[&name, kind]).send(dns(&agent)).await.answers();
+        let answers = async |kind| Question::of(&[&name, kind]).send(agent.dns()).await.answers();
         assert_eq!([data(answers("A").await), data(answers("AAAA").await)], [ipv4, ipv6], "{name}");
         assert_eq!(answers("ANY").await.len(), 1 + usize::from(!ipv6.is_empty()), "{name}");
     }
-    let srv = Question::of(&["inherits.service.consul", "SRV"]).send(dns(&agent)).await;
+    let srv = Question::of(&["inherits.service.consul", "SRV"]).send(agent.dns()).await;
     assert_eq!(data(srv.additionals()), "10.0.0.1 fd00::1");
 }

@@ -1,12 +1,10 @@
 //! `dns_config.zone_key`. An instance in the Nth zone has an address in `10.0.N.0/24`.
 
 use serde_json::{Value, json};
-use tidings_test_support::wait::until;
 
 use super::client::Question;
-use crate::support::Agent;
-use crate::support::drop_in::listeners::{command, outcome};
-use crate::support::web::request;
+use crate::kit::wait::until;
+use crate::kit::{Agent, Http as _};
 
 /// The last one stands for nodes without a zone.
 const ZONES: [&str; 4] = ["a", "b", "c", ""];
@@ -18,7 +16,7 @@ fn config(zone: usize, key: &str) -> Value {
 fn answers(agent: &Agent, name: &str, kind: &str) -> Vec<String> {
     let question = Question::of(&[&format!("{name}.consul"), kind, "+tcp"]);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    runtime.block_on(question.send(agent.process.shown("DNS addr"))).answers()
+    runtime.block_on(question.send(agent.dns())).answers()
 }
 
 /// The number of A records in each zone.
@@ -30,17 +28,17 @@ fn by_zone(agent: &Agent, name: &str) -> [usize; 4] {
 fn register(agent: &Agent, zone: usize, number: usize, service: Value) {
     let (node, address) = (format!("n{zone}-{number}"), format!("10.0.{zone}.{number}"));
     let body = json!({"Node": node, "Address": address, "NodeMeta": {"az": ZONES[zone]}, "Service": service});
-    assert_eq!(agent.put("/v1/catalog/register", &body).status, 200);
+    agent.put("/v1/catalog/register", body).send().ok();
 }
 
 fn reload(agent: &Agent, config: &Value) -> u16 {
-    std::fs::write(agent.dir.path().join("config.json"), config.to_string()).unwrap();
-    agent.put("/v1/agent/reload", &Value::Null).status
+    agent.write_config(config);
+    agent.put("/v1/agent/reload", Value::Null).send().status
 }
 
 #[test]
 fn a_zone_keeps_its_traffic_with_two_thirds_of_an_even_share() {
-    let agent = Agent::start(&config(0, "az"), &[]);
+    let agent = Agent::named("alpha").config(&config(0, "az")).start();
     for (counts, is_local) in [
         ([3, 3, 3, 0], true),
         ([2, 3, 3, 0], true),
@@ -68,7 +66,7 @@ fn a_zone_keeps_its_traffic_with_two_thirds_of_an_even_share() {
     {
         assert_eq!((reload(&agent, &config(zone, key)), by_zone(&agent, "3330.service")), (status, expected));
     }
-    agent.process.wait_for("DNS prefers no zone", 1);
+    agent.wait_for("DNS prefers no zone", 1);
 }
 
 /// An instance's zone, its `Passing` and `Warning` weights, and its status.
@@ -82,7 +80,7 @@ fn answers_for(agent: &Agent, name: &str, instances: &[Weighted]) -> [usize; 4] 
             "Service": {"Service": name, "Weights": {"Passing": passing, "Warning": warning}},
             "Check": {"CheckID": name, "Name": name, "ServiceID": name, "Status": status},
         });
-        assert_eq!(agent.put("/v1/catalog/register", &body).status, 200);
+        agent.put("/v1/catalog/register", body).send().ok();
     }
     let found = by_zone(agent, &format!("{name}.service"));
     assert_eq!(answers(agent, &format!("{name}.service"), "SRV").len(), found.iter().sum::<usize>());
@@ -91,7 +89,7 @@ fn answers_for(agent: &Agent, name: &str, instances: &[Weighted]) -> [usize; 4] 
 
 #[test]
 fn the_share_of_a_zone_counts_weights() {
-    let agent = Agent::start(&config(0, "az"), &[]);
+    let agent = Agent::named("alpha").config(&config(0, "az")).start();
     let passing = |zone, weight| (zone, (weight, 1), "passing");
     let warning = |zone, weight| (zone, (10, weight), "warning");
     for (name, instances, expected) in [
@@ -132,7 +130,8 @@ fn may_stay_local(instances: &[Weighted]) -> bool {
 
 #[test]
 fn generated_layouts_stay_local_exactly_if_no_instance_is_overloaded() {
-    let (agent, mut rng) = (Agent::start(&config(0, "az"), &[]), fastrand::Rng::with_seed(1));
+    let (agent, mut rng) =
+        (Agent::named("alpha").config(&config(0, "az")).start(), fastrand::Rng::with_seed(1));
     let mut outcomes = [0; 2];
     for layout in 0..200 {
         let zones = rng.usize(2..=ZONES.len());
@@ -161,7 +160,7 @@ fn generated_layouts_stay_local_exactly_if_no_instance_is_overloaded() {
 fn the_preference_never_hides_the_only_matching_instances() {
     let mut config = config(0, "az");
     let rules = r#"node_prefix "" { policy = "read" } service_prefix "" { policy = "read" } node "n0-9" { policy = "deny" }"#;
-    let agent = Agent::start(&config, &["-store", "-data-dir=data"]);
+    let agent = Agent::named("alpha").config(&config).store().start();
     for (name, number, address) in
         [("web", 1, ""), ("v6", 1, "fd00::1"), ("named", 1, "gone.node.consul"), ("hidden", 9, "")]
     {
@@ -171,7 +170,7 @@ fn the_preference_never_hides_the_only_matching_instances() {
     for name in ["primary.web.service", "v6.service", "named.service"] {
         assert_eq!(by_zone(&agent, name), [0, 1, 0, 0], "{name}");
     }
-    request(agent.http, "POST", "/v1/query", r#"{"Name": "web", "Service": {"Service": "web"}}"#);
+    agent.post("/v1/query", r#"{"Name": "web", "Service": {"Service": "web"}}"#).send();
     assert_eq!(by_zone(&agent, "web.query"), [1, 1, 0, 0]);
 
     assert_eq!(by_zone(&agent, "hidden.service"), [1, 0, 0, 0]);
@@ -188,15 +187,9 @@ fn nine_agents_stay_local_until_instances_fail() {
         let check = json!({"ttl": "1h", "status": "passing"});
         config["service"] =
             json!({"name": "web", "address": format!("10.0.{}.{number}", number / 3), "check": check});
-        let mut flags =
-            vec![format!("-node=n{number}"), "-data-dir=data".to_owned(), "-profile=lan".to_owned()];
-        flags.extend(
-            agents
-                .first()
-                .map(|it| format!("-join=127.0.0.1:{}", it.get("/v1/agent/self")["Member"]["Port"])),
-        );
-        flags.extend([3, 4, 6].contains(&number).then(|| "-store=3".to_owned()));
-        agents.push(Agent::start(&config, &Vec::from_iter(flags.iter().map(String::as_str))));
+        let agent = Agent::named(&format!("n{number}")).config(&config).data_dir().arg("-profile=lan");
+        let join = agents.first().map(|first| format!("-join={}", first.gossip()));
+        agents.push(agent.args(join).args([3, 4, 6].contains(&number).then_some("-store=3")).start());
     }
     // The preference must be right in the first response after an agent knows of a change.
     let expect = |agent: &Agent, healthy: [usize; 4], expected: [usize; 4]| {
@@ -207,23 +200,23 @@ fn nine_agents_stay_local_until_instances_fail() {
         expect(agent, [3, 3, 3, 0], [0, 1, 2, 3].map(|zone| if zone == number / 3 { 3 } else { 0 }));
     }
 
-    let doctor =
-        || outcome(&mut command(agents[0].dir.path(), &format!("doctor -http-addr={}", agents[0].http)));
+    let doctor = agents[0].command(&format!("doctor -http-addr={}", agents[0].http())).merged();
     until("doctor warns", || {
-        doctor().is_err_and(|it| it.contains("Zone \"b\" has 2 of the store's 3 voters"))
+        let report = doctor.run();
+        !report.is_success() && report.stdout.contains("Zone \"b\" has 2 of the store's 3 voters")
     });
 
-    agents[1].put("/v1/agent/check/fail/service:web", &Value::Null);
+    agents[1].put("/v1/agent/check/fail/service:web", Value::Null).send();
     expect(&agents[0], [2, 3, 3, 0], [2, 0, 0, 0]);
-    agents[2].process.signal("KILL");
+    agents[2].signal("KILL");
     expect(&agents[0], [1, 3, 3, 0], [1, 3, 3, 0]);
     expect(&agents[8], [1, 3, 3, 0], [0, 0, 3, 0]);
-    agents[1].put("/v1/agent/check/pass/service:web", &Value::Null);
+    agents[1].put("/v1/agent/check/pass/service:web", Value::Null).send();
     expect(&agents[0], [2, 3, 3, 0], [2, 0, 0, 0]);
 
     assert_eq!(reload(&agents[4], &config(0, "az")), 200);
     until("each zone has a voter", || {
-        let (Ok(report) | Err(report)) = doctor();
+        let report = doctor.run().stdout;
         report.contains("responded") && !report.contains("store-")
     });
 }

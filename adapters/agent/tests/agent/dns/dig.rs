@@ -1,41 +1,30 @@
 //! The real `dig` against an agent.
 
 use std::net::SocketAddr;
-use std::process::Command;
 
-use crate::support::dns::client::{dns, put, spec};
-use crate::support::{agent, is_here};
-
-fn dig_is_here() -> bool {
-    is_here("dig", "-v", "dnsutils")
-}
+use super::agent_at;
+use crate::kit::{Command, Http as _, needs};
 
 /// The output of `dig`, its lines sorted.
 async fn dig(server: SocketAddr, words: &[&str]) -> Vec<String> {
-    let mut command = Command::new("dig");
-    command.arg(format!("@{}", server.ip())).arg("-p").arg(server.port().to_string()).args(words);
-    let output = tokio::task::spawn_blocking(move || command.output()).await.unwrap().unwrap();
-    let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(output.status.success(), "{words:?}: {text}");
-    let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
+    let dig = Command::new("dig").line(&format!("@{} -p {}", server.ip(), server.port())).args(words);
+    let mut lines = Vec::from_iter(dig.run_async().await.succeeds().stdout.lines().map(str::to_owned));
     lines.sort();
     lines
 }
 
 #[tokio::test]
 async fn dig_looks_up_services_and_nodes() {
-    if !dig_is_here() {
-        return;
-    }
-    let agent = agent(&spec("alpha", "127.0.1.9", &["-node-meta=rack=r1"])).await;
+    needs!(DIG);
+    let agent = agent_at("alpha", "127.0.1.9").flags("-node-meta=rack=r1").start_in_process().await;
     for n in 1..=40 {
         let body = format!(
             r#"{{"ID":"web{n}","Name":"web","Port":{},"Address":"10.1.0.{n}","Tags":["n{n}"]}}"#,
             8000 + n
         );
-        put(&agent, "/v1/agent/service/register", &body).await;
+        agent.put("/v1/agent/service/register", &body).await.ok();
     }
-    let server = dns(&agent);
+    let server = agent.dns();
     for (words, expected) in [
         (&["+short", "n7.web.service.consul"][..], &["10.1.0.7"][..]),
         (&["+short", "_web._n7.service.consul", "SRV"], &["1 1 8007 0a010007.addr.dc1.consul."]),

@@ -3,9 +3,13 @@
 //! Each has rules of its own for what an answer must look like. All of them have to find the same.
 
 use std::collections::BTreeMap;
-use std::process::Command;
 
-use crate::support::{is_here, skipped};
+use crate::kit::needs::Need;
+use crate::kit::{Command, PROGRAM, needs};
+
+const NAMED: Need = Need::Program("named", "-v", "bind9");
+const UNBOUND: Need = Need::Program("unbound", "-V", "unbound");
+const MUSL_GCC: Need = Need::Program("musl-gcc", "-v", "musl-tools");
 
 /// What programs find under a name, through either library.
 const LOOKED_UP: &[(&str, &str)] = &[
@@ -36,36 +40,12 @@ const QUERIES: &[(&str, &str)] = &[
 
 #[test]
 fn names_are_found_behind_every_usual_name_server_and_c_library() {
-    for (program, words, package) in [
-        ("named", "-v", "bind9"),
-        ("unbound", "-V", "unbound"),
-        ("dnsmasq", "-v", "dnsmasq-base"),
-        ("musl-gcc", "-v", "musl-tools"),
-        ("dig", "-v", "dnsutils"),
-    ] {
-        if !is_here(program, words, package) {
-            return;
-        }
-    }
+    needs!(NAMED, UNBOUND, DNSMASQ, MUSL_GCC, DIG, NAMESPACES);
     let dir = tempfile::tempdir().unwrap();
     let sources = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures");
-    let mut command = Command::new("unshare");
-    command.args([
-        "--net",
-        "--pid",
-        "--mount",
-        "--fork",
-        "--kill-child",
-        "sh",
-        &format!("{sources}/resolvers.sh"),
-    ]);
-    let output = command.args([env!("CARGO_BIN_EXE_tidings"), sources]).current_dir(&dir).output().unwrap();
-    let (printed, failed) =
-        (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    if failed.contains("unshare failed") {
-        return skipped("namespaces", "`unshare` is not allowed");
-    }
-    assert!(output.status.success(), "{printed}\n{failed}");
+    let script = Command::new("sh").args([&format!("{sources}/resolvers.sh"), PROGRAM, sources]).dir(&dir);
+    let printed =
+        script.under(["unshare", "--net", "--pid", "--mount", "--fork", "--kill-child"]).succeeds().stdout;
     let mut found: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for line in printed.lines() {
         let words: Vec<&str> = line.splitn(4, ' ').collect();

@@ -1,7 +1,6 @@
 //! The host's name server stops responding, while the agent has many checks by hostname.
 
 use std::net::{TcpListener, UdpSocket};
-use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use std::{fs, thread};
@@ -10,10 +9,9 @@ use hickory_proto::op::{Message, OpCode};
 use hickory_proto::rr::rdata::A;
 use hickory_proto::rr::{RData, Record, RecordType};
 use serde_json::{Value, json};
-use tidings_test_support::wait::until;
 
-use crate::consistency::sandbox;
-use crate::support::{Agent, skipped};
+use crate::kit::wait::until;
+use crate::kit::{Agent, Command, Http as _, needs, sandbox};
 
 /// Longer than the 10 s for which the C library waits for a name server.
 const OUTAGE: Duration = Duration::from_secs(13);
@@ -51,15 +49,7 @@ fn prepare_host() {
     {
         let file = std::env::temp_dir().join(name);
         fs::write(&file, text).unwrap();
-        assert!(
-            Command::new("mount")
-                .arg("--bind")
-                .arg(file)
-                .arg(format!("/etc/{name}"))
-                .status()
-                .unwrap()
-                .success()
-        );
+        Command::new("mount").arg("--bind").arg(file).arg(format!("/etc/{name}")).succeeds();
     }
     let (names, server) =
         (UdpSocket::bind("127.0.0.1:53").unwrap(), TcpListener::bind("127.0.0.1:80").unwrap());
@@ -70,9 +60,6 @@ fn prepare_host() {
 /// Runs `count` checks for separate names that stop resolving, next to those for the `unaffected` hosts.
 fn survive_an_outage(test: &str, count: usize, interval: &str, timeout: &str, unaffected: &[&str]) {
     if !sandbox::is_inside() {
-        if !sandbox::is_allowed() {
-            return skipped("namespaces", "`unshare --net --mount` is not allowed");
-        }
         return assert!(sandbox::passes_inside(&format!("dns::silent::{test}"), 0));
     }
     prepare_host();
@@ -80,9 +67,9 @@ fn survive_an_outage(test: &str, count: usize, interval: &str, timeout: &str, un
     let mut checks =
         Vec::from_iter((0..count).map(|n| check(&format!("n{n}.test"), "tcp", interval, timeout)));
     checks.extend(unaffected.iter().map(|host| check(host, "tcp", "1s", "3s")));
-    let agent = Agent::start(&json!({"checks": checks}), &["-data-dir=data"]);
+    let agent = Agent::named("alpha").config(&json!({"checks": checks})).data_dir().start();
     let critical = || -> Vec<String> {
-        let checks = agent.get("/v1/health/state/critical");
+        let checks = agent.get("/v1/health/state/critical").send().json();
         checks.as_array().unwrap().iter().map(|it| it["CheckID"].as_str().unwrap().to_owned()).collect()
     };
     until("all checks pass", || critical().is_empty());
@@ -92,12 +79,12 @@ fn survive_an_outage(test: &str, count: usize, interval: &str, timeout: &str, un
     while start.elapsed() < OUTAGE || critical().len() < count {
         assert!(start.elapsed() < 4 * OUTAGE, "some checks pass without a name server");
         let failed = critical().into_iter().find(|it| unaffected.contains(&it.as_str()));
-        assert_eq!(failed.map(|id| agent.get("/v1/agent/checks")[id].take()), None::<Value>);
+        assert_eq!(failed.map(|id| agent.get("/v1/agent/checks").send().json()[id].take()), None::<Value>);
         let (sent, service) = (Instant::now(), json!({"Name": "web", "Port": start.elapsed().as_millis()}));
-        assert_eq!(agent.put("/v1/agent/service/register", &service).status, 200);
+        agent.put("/v1/agent/service/register", service).send().ok();
         slowest = slowest.max(sent.elapsed());
         threads_max =
-            threads_max.max(fs::read_dir(format!("/proc/{}/task", agent.process.id())).unwrap().count());
+            threads_max.max(fs::read_dir(format!("/proc/{}/task", agent.process().id())).unwrap().count());
         thread::sleep(Duration::from_millis(250));
     }
     println!("At most {threads_max} threads. The slowest registration took {slowest:?}");
@@ -109,6 +96,7 @@ fn survive_an_outage(test: &str, count: usize, interval: &str, timeout: &str, un
 
 #[test]
 fn only_the_checks_of_silent_names_fail() {
+    needs!(SANDBOX, FULL_RUN);
     let unaffected = ["127.0.0.1", "localhost", "listed.test", "good.test"];
     survive_an_outage("only_the_checks_of_silent_names_fail", 130, "1s", "1s", &unaffected);
 }
@@ -116,6 +104,7 @@ fn only_the_checks_of_silent_names_fail() {
 /// These are more checks than may run at a time, and more names than may be resolved at a time.
 #[test]
 fn local_checks_pass_next_to_any_number_of_silent_names() {
+    needs!(SANDBOX, FULL_RUN);
     let unaffected = ["127.0.0.1", "localhost", "listed.test"];
     survive_an_outage(
         "local_checks_pass_next_to_any_number_of_silent_names",
