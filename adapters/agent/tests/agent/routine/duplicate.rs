@@ -1,8 +1,9 @@
 //! An embedded member that keeps running after it has lost its name. The simulator always stops such a member.
 
 use tidings_core::{Config, Event};
-use tidings_test_support::wait::{TIMEOUT, until_async};
 use tidings_tokio::{Notice, Options, spawn};
+
+use crate::kit::wait::{TIMEOUT, until_async};
 
 #[tokio::test]
 async fn a_member_that_ignores_its_lost_name_does_not_overwrite_properties() {

@@ -5,43 +5,44 @@ use std::thread;
 
 use serde_json::json;
 
-use super::{get, put};
-use crate::support::doctor::Host;
-use crate::support::until;
+use crate::kit::wait::until;
+use crate::kit::{Agent, Http as _};
 
-fn instances(host: Host) -> usize {
-    get(host, "health/service/db?passing").json().as_array().unwrap().len()
+fn instances(host: &Agent) -> usize {
+    host.get("/v1/health/service/db?passing").send().json().as_array().unwrap().len()
 }
 
 #[test]
 fn an_external_node_stays_when_its_agent_leaves() {
-    let (dir, [a, b, c]) = (tempfile::tempdir().unwrap(), [(); 3].map(|()| Host::new()));
-    let start_a = || a.start(dir.path(), "a", &["-data-dir=a"]);
-    let (adopter, join) = (start_a(), format!("-join={}", a.gossip));
-    let (owner, other) = (b.start(dir.path(), "b", &[&join]), c.start(dir.path(), "c", &[&join]));
+    let mut a = Agent::named("a").fixed_addresses().data_dir().start();
+    let [mut b, c] = ["b", "c"]
+        .map(|name| Agent::named(name).fixed_addresses().arg(format!("-join={}", a.gossip())).start());
     for id in ["primary", "standby"] {
         let service = json!({"Service": "db", "ID": id});
-        put(b, "catalog/register", &json!({"Node": "rds", "Address": "192.0.2.1", "Service": service}));
+        b.put("/v1/catalog/register", json!({"Node": "rds", "Address": "192.0.2.1", "Service": service}))
+            .send()
+            .ok();
     }
-    until("the node has spread", || [a, c].map(instances) == [2, 2]);
+    until("the node has spread", || [&a, &c].map(instances) == [2, 2]);
 
     let has_left = AtomicBool::new(false);
     thread::scope(|scope| {
         scope.spawn(|| {
-            let log = dir.path().join("a/registrations.log");
+            let log = a.path("a/registrations.log");
             let is_saved = || String::from_utf8_lossy(&std::fs::read(&log).unwrap()).contains("192.0.2.1");
             until("a has adopted the node", || {
-                assert_eq!([a, c].map(instances), [2, 2]);
+                assert_eq!([&a, &c].map(instances), [2, 2]);
                 has_left.load(Ordering::Relaxed) && is_saved()
             });
         });
-        assert_eq!(b.run_with_stderr(&["leave"]).0, 0);
-        owner.end();
+        b.command("leave").succeeds();
+        b.end();
         has_left.store(true, Ordering::Relaxed);
     });
 
-    put(c, "catalog/deregister", &json!({"Node": "rds", "ServiceID": "standby"}));
-    drop((adopter, other));
-    let _adopter = start_a();
-    assert_eq!(instances(a), 1);
+    c.put("/v1/catalog/deregister", json!({"Node": "rds", "ServiceID": "standby"})).send().ok();
+    a.kill();
+    drop(c);
+    a.start();
+    assert_eq!(instances(&a), 1);
 }

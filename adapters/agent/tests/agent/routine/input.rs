@@ -4,82 +4,72 @@ use std::fs;
 
 use serde_json::json;
 
-use super::{get, put, shell};
-use crate::support::doctor::Host;
-use crate::support::many_ips_or_skip;
+use crate::kit::{Agent, Http as _, assert_contains, needs, tidings};
 
-const CHECK: &str = r#""$T" agent -bind=127.0.0.1 -check-config"#;
+const CHECK: &str = "agent -bind=127.0.0.1 -check-config";
 
 #[test]
 fn leave_stops_no_agent_if_only_a_variable_names_another_host() {
-    if !many_ips_or_skip() {
-        return;
-    }
-    let (dir, a, b) = (tempfile::tempdir().unwrap(), Host::new(), Host::new());
-    let (first, mut second) = (a.start(dir.path(), "a", &[]), b.start(dir.path(), "b", &[]));
-    for variable in ["TIDINGS_HTTP_ADDR", "CONSUL_HTTP_ADDR", "TIDINGS_RPC_AUTH=key CONSUL_HTTP_ADDR"] {
-        for flag in ["", "-token=t"] {
-            let (status, printed) = shell(dir.path(), &format!(r#"{variable}={} "$T" leave {flag}"#, b.http));
-            assert!(
-                status == 1 && printed.contains("-http-addr=") && printed.contains("-rpc-addr="),
-                "{printed}"
-            );
+    needs!(MANY_IPS);
+    let [mut a, mut b] = ["a", "b"].map(|name| Agent::named(name).fixed_addresses().start());
+    let (http, rpc) = (b.http().to_string(), a.rpc().to_string());
+    for variables in [
+        &[("TIDINGS_HTTP_ADDR", &*http)][..],
+        &[("CONSUL_HTTP_ADDR", &http)],
+        &[("TIDINGS_RPC_AUTH", "key"), ("CONSUL_HTTP_ADDR", &http)],
+    ] {
+        for line in ["leave", "leave -token=t"] {
+            let printed = tidings(line).envs(variables.iter().copied()).fails_with(1).text();
+            assert_contains(&printed, &["-http-addr=", "-rpc-addr="]);
         }
     }
-    for command in ["members", "leave"] {
-        let (status, printed) = shell(
-            dir.path(),
-            &format!(r#"CONSUL_HTTP_ADDR={} SERF_RPC_ADDR={} "$T" {command}"#, b.http, a.rpc),
-        );
-        assert!(
-            status == 0 && printed.contains(&format!("Warning: this command uses RPC at {}", a.rpc)),
-            "{printed}"
-        );
+    for line in ["members", "leave"] {
+        let printed =
+            tidings(line).env("CONSUL_HTTP_ADDR", &http).env("SERF_RPC_ADDR", &rpc).succeeds().text();
+        assert_contains(&printed, &[&format!("Warning: this command uses RPC at {rpc}")]);
     }
-    assert!(first.end().0 == Some(0) && second.is_running());
+    a.end().succeeds();
+    assert!(b.is_running());
 }
 
 #[test]
 fn the_spellings_of_consul_are_accepted() {
-    let (dir, host) = (tempfile::tempdir().unwrap(), Host::new());
-    fs::write(dir.path().join("empty.json"), "\n").unwrap();
-    let agent = host.start(
-        dir.path(),
-        "a",
-        &["-log-level=ERROR", "-node-meta=a:b=c", "-node-meta=d=e:f", "-config-file=empty.json"],
-    );
-    agent.wait_for("'empty.json' has no settings", 1);
-    let meta = &get(host, "agent/self").json()["Meta"];
+    let host = Agent::named("a")
+        .fixed_addresses()
+        .file("empty.json", "\n")
+        .flags("-log-level=ERROR -node-meta=a:b=c -node-meta=d=e:f -config-file=empty.json")
+        .start();
+    host.wait_for("'empty.json' has no settings", 1);
+    let meta = &host.get("/v1/agent/self").send().json()["Meta"];
     assert_eq!([&meta["a"], &meta["d"]], ["b=c", "e:f"]);
 
-    put(
-        host,
-        "catalog/register",
-        &json!({"Node": "x", "SkipNodeUpdate": true, "Check": {"CheckID": "c", "Name": "c"}}),
-    );
-    assert_eq!(get(host, "catalog/node/x").json()["Node"]["Address"], "");
+    host.put(
+        "/v1/catalog/register",
+        json!({"Node": "x", "SkipNodeUpdate": true, "Check": {"CheckID": "c", "Name": "c"}}),
+    )
+    .send()
+    .ok();
+    assert_eq!(host.get("/v1/catalog/node/x").send().json()["Node"]["Address"], "");
     for verb in ["get", "set"] {
-        let result =
-            put(host, "txn", &json!([{"Check": {"Verb": verb, "Check": {"Node": "x", "CheckID": "c"}}}]))
-                .json();
+        let result = host
+            .put("/v1/txn", json!([{"Check": {"Verb": verb, "Check": {"Node": "x", "CheckID": "c"}}}]))
+            .send()
+            .ok()
+            .json();
         assert_eq!(result["Results"][0]["Check"]["ServiceTags"], json!([]));
     }
 }
 
 #[test]
 fn all_unknown_flags_get_advice_at_once() {
-    let dir = tempfile::tempdir().unwrap();
-    let (status, printed) =
-        shell(dir.path(), &format!("{CHECK} -server -client 0.0.0.0 -node=a -ca-file=ca.pem"));
-    assert!(status == 1 && printed.lines().count() < 8, "{printed}");
-    for advice in ["has no servers", "use -http-addr and -dns-addr", "use -http-client-ca-file"] {
-        assert!(printed.contains(advice), "{printed}");
-    }
-    let (_, printed) = shell(dir.path(), r#""$T" members -ca-path ca.pem -detaled"#);
-    assert!(
-        printed.contains("did you mean -http-ca-file?\n") && printed.contains("did you mean -detailed?"),
-        "{printed}"
+    let printed = tidings(CHECK).line("-server -client 0.0.0.0 -node=a -ca-file=ca.pem").fails_with(1).text();
+    assert!(printed.lines().count() < 8, "{printed}");
+    assert_contains(
+        &printed,
+        &["has no servers", "use -http-addr and -dns-addr", "use -http-client-ca-file"],
     );
+    let printed = tidings("members -ca-path ca.pem -detaled").run().text();
+    assert_contains(&printed, &["did you mean -http-ca-file?\n", "did you mean -detailed?"]);
 }
 
 #[test]
@@ -91,7 +81,7 @@ fn files_that_disagree_on_any_setting_cause_a_warning() {
         "tags": {"x": "2", "z": "1"}, "timings": {"suspicion": {"mult": 6}}, "retry_interval": "1m", "recursors": ["127.0.0.2"]});
     fs::write(dir.path().join("a.json"), a.to_string()).unwrap();
     fs::write(dir.path().join("b.json"), b.to_string()).unwrap();
-    let (_, printed) = shell(dir.path(), r#""$T" agent -check-config -config-dir=."#);
+    let printed = tidings("agent -check-config -config-dir=.").dir(&dir).run().text();
     let warnings = printed.lines().filter(|line| line.contains("has different values"));
     let keys: Vec<_> = warnings.filter_map(|line| line.split('\'').nth(1)).collect();
     assert_eq!(
@@ -102,22 +92,24 @@ fn files_that_disagree_on_any_setting_cause_a_warning() {
 
 #[test]
 fn ignored_input_is_named_in_a_warning() {
-    let (dir, store, host) = (tempfile::tempdir().unwrap(), Host::new(), Host::new());
-    let _store = store.start(dir.path(), "a", &["-store", "-data-dir=a"]);
-    let agent = host.start(dir.path(), "b", &[&format!("-join=exec=echo '<none>' {}", store.gossip)]);
-    agent.wait_for("Skipping <none>", 1);
+    let store = Agent::named("a").fixed_addresses().store().start();
+    let host = Agent::named("b")
+        .fixed_addresses()
+        .arg(format!("-join=exec=echo '<none>' {}", store.gossip()))
+        .start();
+    host.wait_for("Skipping <none>", 1);
     host.wait_until_ready();
-    let check = json!({"Name": "c", "TCP": host.http, "UDP": host.http, "Interval": "1h"});
+    let check = json!({"Name": "c", "TCP": host.http(), "UDP": host.http(), "Interval": "1h"});
     for (path, body, warning) in [
-        ("session/create", json!({"Behaviour": "delete"}), r#""Behaviour" is not a field"#),
-        ("agent/service/register", json!({"Name": "web", "Check": check}), "UDP is ignored"),
-        ("agent/check/register", check, "UDP is ignored"),
+        ("/v1/session/create", json!({"Behaviour": "delete"}), r#""Behaviour" is not a field"#),
+        ("/v1/agent/service/register", json!({"Name": "web", "Check": check}), "UDP is ignored"),
+        ("/v1/agent/check/register", check, "UDP is ignored"),
     ] {
-        assert!(put(host, path, &body).headers["x-tidings-warning"].contains(warning), "{path}");
+        assert!(host.put(path, &body).send().ok().headers["x-tidings-warning"].contains(warning), "{path}");
     }
-    assert!(host.run_with_stderr(&["members", "-status=faild"]).2.contains("-status=faild matches none"));
-    assert_eq!(host.run_with_stderr(&["members", "-status=fail.*|left"]).2, "");
-    assert!(host.run_with_stderr(&["sync", "nobody"]).2.contains(r#"ignoring "nobody""#));
+    host.command("members -status=faild").run().stderr_has("-status=faild matches none");
+    host.command("members -status=fail.*|left").run().without_stderr();
+    host.command("sync nobody").run().stderr_has(r#"ignoring "nobody""#);
 }
 
 #[test]
@@ -131,18 +123,16 @@ fn a_secret_in_an_assignment_or_a_header_is_rejected() {
         ("Bearer ", 1),
         ("Authorization: bearer ", 1),
     ] {
-        let line = format!(
-            r#"echo '{prefix}AAECAwQFBgcICQoLDA0ODw==' | "$T" token create -stdin -policy=global-management t"#
-        );
-        assert_eq!(shell(dir.path(), &line).0, expected, "{prefix}");
+        let create = tidings("token create -stdin -policy=global-management t").dir(&dir);
+        let output = create.stdin(format!("{prefix}AAECAwQFBgcICQoLDA0ODw==\n")).run();
+        assert_eq!(output.code(), expected, "{prefix}");
     }
 }
 
 #[test]
 fn an_unresolvable_seed_is_a_problem_only_if_there_is_no_other() {
-    let dir = tempfile::tempdir().unwrap();
     for (other, expected) in [("", 1), ("-join=127.0.0.1:1", 0)] {
-        let (status, printed) = shell(dir.path(), &format!("{CHECK} -join=seed.invalid {other}"));
-        assert!(status == expected && printed.contains("seed.invalid"), "{printed}");
+        let printed = tidings(CHECK).arg("-join=seed.invalid").line(other).run().exits_with(expected).text();
+        assert_contains(&printed, &["seed.invalid"]);
     }
 }

@@ -2,13 +2,11 @@
 
 use serde_json::json;
 
-use super::{get, put, shell};
-use crate::support::doctor::Host;
-use crate::support::own_addr;
+use crate::kit::{Agent, Http as _, own_addr, tidings};
 
 #[test]
 fn handlers_and_checks_do_not_reveal_their_urls() {
-    let (dir, host, closed) = (tempfile::tempdir().unwrap(), Host::new(), own_addr());
+    let closed = own_addr();
     let targets = [
         format!("http://{closed}/hooks/SECRET1?key=SECRET"),
         format!("http://{closed}/hooks/SECRET2"),
@@ -17,35 +15,36 @@ fn handlers_and_checks_do_not_reveal_their_urls() {
         format!("htps://u:SECRET@{closed}/SECRET"),
     ];
     let flags = targets.each_ref().map(|target| format!("-event-handler=user={target}"));
-    let flags: Vec<&str> = flags.iter().map(String::as_str).chain(["-log-level=trace"]).collect();
-    let agent = host.start(dir.path(), "a", &flags);
-    host.run_with_stderr(&["event", "deploy"]);
+    let agent = Agent::named("a").fixed_addresses().args(flags).arg("-log-level=trace").start();
+    agent.command("event deploy").run();
     agent.wait_for("Error invoking handler", 4);
     agent.wait_for("script output", 1);
     for kind in ["HTTP", "TCP", "UDP", "GRPC"] {
         let url = format!("http://u:SECRET@{closed}/health?token=SECRET");
-        put(
-            host,
-            "agent/check/register",
-            &json!({"Name": kind, kind: url, "Interval": "1h", "Status": "passing"}),
-        );
+        agent
+            .put(
+                "/v1/agent/check/register",
+                json!({"Name": kind, kind: url, "Interval": "1h", "Status": "passing"}),
+            )
+            .send()
+            .ok();
     }
     agent.wait_for("is now critical", 4);
 
-    let run = |words: &[&str]| format!("{:?}", host.run_with_stderr(words));
-    let ambiguous = run(&["handlers", "remove", &format!("http://{closed}/***")]);
+    let remove = |target: &str| agent.command("handlers remove").arg(target).run().text();
+    let ambiguous = remove(&format!("http://{closed}/***"));
     assert!(ambiguous.contains("several handlers"), "{ambiguous}");
-    let removed = run(&["handlers", "remove", &targets[1]]);
-    let unknown = run(&["handlers", "remove", &targets[1]]);
-    let listed = run(&["handlers"]);
+    let removed = remove(&targets[1]);
+    let unknown = remove(&targets[1]);
+    let listed = agent.command("handlers").run().text();
     assert_eq!(listed.matches("runs=").count(), 4, "{listed}");
     for shown in [
         removed,
         unknown,
         listed,
-        run(&["handlers", "-format=json"]),
-        run(&["info"]),
-        get(host, "health/state/any").text(),
+        agent.command("handlers -format=json").run().text(),
+        agent.command("info").run().text(),
+        agent.get("/v1/health/state/any").send().text(),
         agent.printed(),
     ] {
         assert!(!shown.contains("SECRET"), "{shown}");
@@ -54,11 +53,11 @@ fn handlers_and_checks_do_not_reveal_their_urls() {
 
 #[test]
 fn commands_do_not_print_the_credentials_in_an_address() {
-    let (dir, closed) = (tempfile::tempdir().unwrap(), own_addr());
+    let closed = own_addr();
     for url in [format!("http://u:SECRET@{closed}"), format!("{closed}/?token=SECRET")] {
         for command in ["services", "kv get a", "members -token=t", "leave", "watch web", "lock l true"] {
-            let (status, printed) = shell(dir.path(), &format!("CONSUL_HTTP_ADDR='{url}' \"$T\" {command}"));
-            assert!(status != 0 && !printed.to_uppercase().contains("SECRET"), "{command}: {printed}");
+            let output = tidings(command).env("CONSUL_HTTP_ADDR", &url).run();
+            assert!(output.code() != 0 && !output.text().to_uppercase().contains("SECRET"), "{output}");
         }
     }
 }

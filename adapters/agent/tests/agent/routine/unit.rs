@@ -1,13 +1,12 @@
 //! Sessions on a host whose agent is supervised as the systemd unit specifies. The test takes the place of systemd.
 
+use std::thread;
 use std::time::Duration;
-use std::{fs, thread};
 
 use serde_json::{Value, json};
 
-use super::{get, put};
-use crate::support::doctor::Host;
-use crate::support::until;
+use crate::kit::wait::until;
+use crate::kit::{Agent, Http as _, shell};
 
 fn setting(section: &str, key: &str) -> &'static str {
     let (_, rest) =
@@ -27,34 +26,31 @@ fn crashes_and_restarts_keep_sessions_and_a_shutdown_leaves() {
     assert_eq!(setting("Service", "Restart"), "on-failure");
     let delay = setting("Service", "RestartSec").strip_suffix("ms").unwrap().parse().unwrap();
 
-    let (dir, store, host) = (tempfile::tempdir().unwrap(), Host::new(), Host::new());
     let (_, advice) = include_str!("../../../docs/cloud.md")
         .split_once("<!-- test: short-lived instances -->\n```hcl\n")
         .unwrap();
-    fs::write(dir.path().join("cloud.hcl"), advice.split_once("```").unwrap().0).unwrap();
-    let _store = store.start(dir.path(), "store", &["-store", "-data-dir=store"]);
-    let flags = ["-data-dir=b", "-config-file=cloud.hcl", &format!("-retry-join={}", store.gossip)];
-    let start = || {
-        let agent = host.start(dir.path(), "b", &flags);
-        host.wait_until_ready();
-        agent
-    };
-    let mut agent = start();
-    until("the store is known", || get(host, "session/list").status == 200);
-    let id = put(host, "session/create", &json!({})).json()["ID"].clone();
-    let session = || -> Value { get(store, "session/list").json()[0]["ID"].clone() };
+    let store = Agent::named("store").fixed_addresses().store().start();
+    let mut host = Agent::named("b")
+        .fixed_addresses()
+        .data_dir()
+        .file("cloud.hcl", advice.split_once("```").unwrap().0)
+        .flags(&format!("-config-file=cloud.hcl -retry-join={}", store.gossip()))
+        .start();
+    host.wait_until_ready();
+    host.get("/v1/session/list").until(|it| it.status == 200);
+    let id = host.put("/v1/session/create", json!({})).send().ok().json()["ID"].clone();
+    let session = || -> Value { store.get("/v1/session/list").send().json()[0]["ID"].clone() };
 
     for signal in ["KILL"; 6].into_iter().chain([signal("RestartKillSignal")]) {
-        agent.signal(signal);
-        agent.end();
+        host.stop(signal);
         thread::sleep(Duration::from_millis(delay));
-        agent = start();
+        host.start();
+        host.wait_until_ready();
         assert_eq!(session(), id, "after SIG{signal}");
     }
-    agent.signal(signal("KillSignal"));
-    agent.end();
-    until("the host has left", || store.run_with_stderr(&["members", "-status=left"]).1.starts_with("b "));
-    assert_eq!(get(store, "catalog/node/b").json(), Value::Null);
+    host.stop(signal("KillSignal"));
+    until("the host has left", || store.command("members -status=left").run().stdout.starts_with("b "));
+    assert_eq!(store.get("/v1/catalog/node/b").send().json(), Value::Null);
 }
 
 #[test]
@@ -65,6 +61,6 @@ fn only_a_failed_start_delays_the_restart() {
         [("1", "2\n"), ("203", "2\n"), ("0", ""), ("101", ""), ("143", ""), ("KILL", "")]
     {
         let line = format!("sleep() {{ echo $1; }}; EXIT_STATUS={status}; {}", script.replace("$$", "$"));
-        assert_eq!(super::shell("/".as_ref(), &line), (0, expected.to_owned()), "{status}");
+        assert_eq!(shell(&line).succeeds().text(), expected, "{status}");
     }
 }
