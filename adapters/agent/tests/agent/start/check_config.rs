@@ -1,22 +1,20 @@
 //! `-check-config` reports what prevents a start as an error, and what is only dangerous as a warning.
 
-use std::fs;
-
-use crate::support::start::host::assert_has;
-use crate::support::{start_alpha, start_tidings};
+use super::host::{self, VETH};
+use super::like_serf;
+use crate::kit::{Output, assert_contains, needs};
 
 const KEY: &str = "MDEyMzQ1Njc4OWFiY2RlZg==";
 const OTHER_KEY: &str = "ZWlnaHQgYW5kIGVpZ2h0IQ==";
 
-/// Checks the files, in the directory `conf`. Returns the exit status and the output.
-fn check(files: &[(&str, &str)], flags: &[&str]) -> (Option<i32>, String) {
-    let dir = tempfile::tempdir().unwrap();
-    fs::create_dir(dir.path().join("conf")).unwrap();
+/// Checks the files, in the directory `conf`.
+#[track_caller]
+fn check(files: &[(&str, &str)], flags: &str) -> Output {
+    let mut agent = like_serf("a").without_defaults().flags("-check-config -config-dir=conf -bind=127.0.0.1");
     for (name, text) in files {
-        fs::write(dir.path().join("conf").join(name), text).unwrap();
+        agent = agent.file(&format!("conf/{name}"), text);
     }
-    let words = ["agent", "-check-config", "-config-dir=conf", "-bind=127.0.0.1"].iter().chain(flags);
-    start_tidings(dir.path(), &words.map(|word| (*word).to_owned()).collect::<Vec<_>>()).end()
+    agent.flags(flags).spawn().end()
 }
 
 #[test]
@@ -29,19 +27,18 @@ fn files_that_disagree_are_both_named() {
         ("rpc_auth", KEY, OTHER_KEY),
     ] {
         let (hcl, json) = (format!("{key} = {first:?}"), format!("{{{key:?}: {second:?}}}"));
-        let (status, output) = check(&[("a.hcl", &hcl), ("b.json", &json)], &[]);
         let warning = format!(
             "Warning: '{key}' has different values in 'conf/a.hcl' and 'conf/b.json'. The value in 'conf/b.json' takes"
         );
-        assert!(status == Some(0) && output.contains(&warning), "{output}");
+        let output = check(&[("a.hcl", &hcl), ("b.json", &json)], "").succeeds().stdout_has(&warning).stdout;
         assert!(!output.contains(KEY) && !output.contains(OTHER_KEY), "{output}");
     }
     let scripts = [("a.hcl", "enable_script_checks = true"), ("b.hcl", "enable_script_checks = false")];
-    assert_has(&check(&scripts, &[]).1, &["The value in 'conf/a.hcl' takes effect, because false never"]);
+    check(&scripts, "").stdout_has("The value in 'conf/a.hcl' takes effect, because false never");
     let (first, second) = (format!("wan_encrypt = [{KEY:?}]"), format!("wan_encrypt = [{OTHER_KEY:?}]"));
-    let (_, output) =
-        check(&[("a.hcl", &first), ("b.hcl", &second)], &["-datacenter=x", "-wan-bind=127.0.0.1"]);
-    assert_has(&output, &["'wan_encrypt' has different values", "'conf/a.hcl' comes first"]);
+    check(&[("a.hcl", &first), ("b.hcl", &second)], "-datacenter=x -wan-bind=127.0.0.1")
+        .stdout_has("'wan_encrypt' has different values")
+        .stdout_has("'conf/a.hcl' comes first");
 }
 
 #[test]
@@ -52,20 +49,19 @@ fn deliberate_overrides_and_repeated_values_cause_no_warning() {
         ("c.json", "{}"),
     ];
     assert_eq!(
-        check(&files, &["-node=c", "-log-level=warn"]),
-        (Some(0), "==> The configuration is valid\n".to_owned())
+        check(&files, "-node=c -log-level=warn").succeeds().stdout,
+        "==> The configuration is valid\n"
     );
 }
 
 #[test]
 fn a_start_and_a_reload_warn_about_files_too() {
-    let dir = tempfile::tempdir().unwrap();
-    for (name, text) in [("a.hcl", "datacenter = \"a\""), ("access.hcl", ""), ("b.hcl", "datacenter = \"b\"")]
-    {
-        fs::write(dir.path().join(name), text).unwrap();
-    }
-    let agent = start_alpha(dir.path(), &["-config-dir=."]);
-    agent.wait_for("Log data will now stream", 1);
+    let agent = like_serf("alpha")
+        .file("a.hcl", r#"datacenter = "a""#)
+        .file("access.hcl", "")
+        .file("b.hcl", r#"datacenter = "b""#)
+        .flags("-config-dir=.")
+        .start();
     agent.signal("HUP");
     agent.wait_for("'datacenter' has different values", 2);
     agent.wait_for("'./access.hcl' has no settings", 2);
@@ -118,7 +114,61 @@ fn what_cannot_start_is_an_error_and_what_can_is_a_warning() {
     ] {
         let keyring = format!("[{OTHER_KEY:?}, {KEY:?}]");
         let files = [("a.hcl", text), (".keyring", &keyring), ("store.log", "the log of another program\n")];
-        let (actual, output) = check(&files, &[]);
-        assert!(actual == Some(status) && output.contains(expected), "{text}\n{actual:?}: {output}");
+        let output = check(&files, "");
+        assert!(output.status == Some(status) && output.stdout.contains(expected), "{text}\n{output}");
     }
+}
+
+#[test]
+fn addresses_are_checked_against_the_host() {
+    needs!(IP, VETH);
+    let script = r#"
+tidings agent -check-config; echo "alone: $?"
+tidings agent -check-config -bind=127.0.0.1:x | sed 's/^/typo: /'
+tidings agent -check-config -retry-join=127.0.0.2; echo "waits: $?"
+tidings agent -check-config -bind=127.0.0.1 -datacenter=x -wan-bind=127.0.0.1 -wan-join=gateway.invalid
+"#;
+    let output = host::run(script);
+    let unknown = "Warning: cannot resolve 'gateway.invalid' in wan_join yet";
+    assert_contains(
+        &output,
+        &["Cannot start: this host has no", "alone: 1", "will wait", "waits: 0", unknown],
+    );
+    assert_contains(&output, &["typo: ==> Found 1 problem"]);
+}
+
+#[test]
+fn root_checks_the_permissions_of_the_service_user() {
+    needs!(IP, VETH);
+    let script = r#"
+mkdir etc && mount --bind etc /etc && mkdir /etc/tidings
+printf 'root:x:0:0::/:/bin/sh\ntidings:x:900:900::/:/bin/sh\nother:x:901:901::/:/bin/sh\n' > /etc/passwd
+printf 'tidings:x:900:\nkeys:x:902:tidings\n' > /etc/group
+echo 'keyring_file = "keyring"' > /etc/tidings/a.hcl
+echo "[\"$(tidings keygen)\"]" > keyring; chmod 600 keyring
+check() { echo "[$1]"; tidings agent -check-config -bind=127.0.0.1 -config-dir=/etc/tidings -data-dir=data; echo "status $?"; }
+check 'no data directory'
+mkdir data; chown 901 data; check 'another owner'
+chown 900 data; check keyring
+chgrp 902 keyring; chmod 660 keyring; check 'supplementary group'
+touch data/lock; chmod 600 data/lock /etc/tidings/a.hcl; check 'left by root'
+"#;
+    let output = host::run(script);
+    let case = |name: &str| output.split(&format!("[{name}]\n")).nth(1).unwrap().split("\n[").next().unwrap();
+    let warning =
+        |user: &str| format!("Warning: if the agent runs as user '{user}': stat keyring: permission");
+    assert_contains(case("no data directory"), &[&warning("tidings"), "status 0"]);
+    assert_contains(case("another owner"), &[&warning("other"), "status 0"]);
+    assert_contains(
+        case("keyring"),
+        &["==> As user 'tidings', which runs the agent: stat keyring", "status 1"],
+    );
+    assert_eq!(
+        case("supplementary group"),
+        "==> The configuration is valid\nNot checked: whether the ports will be free, and whether the addresses to join respond\nstatus 0"
+    );
+    assert_contains(
+        case("left by root"),
+        &["open data/lock: permission denied", "a.hcl: permission denied", "status 1"],
+    );
 }

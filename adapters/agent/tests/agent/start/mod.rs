@@ -2,26 +2,35 @@
 
 mod check_config;
 mod cluster_name;
+mod host;
+mod ipv6;
+mod mdns;
 mod secrets;
 mod seeds;
+mod templates;
+mod watchdog;
 
 use std::fs;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use serde_json::Value;
 
-use crate::support::{Process, many_ips_or_skip, own_ip, start_tidings};
+use crate::kit::{Agent, AgentBuilder, Output, needs, own_ip};
+
+/// An agent that serves no HTTP, like Serf's, and whose log has only its stdout, like the recordings.
+fn like_serf(name: &str) -> AgentBuilder {
+    Agent::named(name).without("-http-addr").separate_stderr()
+}
 
 /// A recorded case, its addresses moved to unused ones.
 struct Case {
     /// The address used instead of the recorded ones.
     own: Ipv4Addr,
-    words: Vec<String>,
+    /// The agent, with the recorded flags and files.
+    agent: AgentBuilder,
     status: Option<i32>,
     stdout: String,
-    dir: tempfile::TempDir,
 }
 
 impl Case {
@@ -33,22 +42,18 @@ impl Case {
         let moved = |text: &str| {
             text.replace("127.0.0.90", &own.to_string()).replace("127.0.0.91", &unused.to_string())
         };
-        let dir = tempfile::tempdir().unwrap();
+        let flags = json["argv"].as_array().unwrap().iter().skip(2);
+        let mut agent =
+            like_serf(name).without_defaults().args(flags.map(|flag| moved(flag.as_str().unwrap())));
         for (file, content) in json["files"].as_object().into_iter().flatten() {
-            fs::write(dir.path().join(file), content.as_str().unwrap()).unwrap();
+            agent = agent.file(file, content.as_str().unwrap());
         }
-        let words = json["argv"].as_array().unwrap().iter().skip(1);
         Case {
             own,
-            words: words.map(|word| moved(word.as_str().unwrap())).collect(),
+            agent,
             status: json["exit"].as_i64().map(|status| i32::try_from(status).unwrap()),
             stdout: with_version(&moved(json["stdout"].as_str().unwrap())),
-            dir,
         }
-    }
-
-    fn start(&self) -> Process {
-        start_tidings(self.dir.path(), &self.words)
     }
 }
 
@@ -84,9 +89,7 @@ fn without_received(text: &str) -> String {
 
 #[test]
 fn a_start_that_fails_prints_why_as_recorded() {
-    if !many_ips_or_skip() {
-        return;
-    }
+    needs!(MANY_IPS);
     let names = [
         "agent-bad-bind",
         "agent-bad-config",
@@ -115,84 +118,65 @@ fn a_start_that_fails_prints_why_as_recorded() {
     ];
     for name in names {
         let case = Case::load(name);
-        let (status, stdout) = case.start().end();
+        let output = case.agent.spawn().end();
         let plain = |text: &str| without_received(&plain(text)).trim_end().to_owned();
-        assert_eq!(plain(&stdout), plain(&case.stdout), "{name}");
-        assert_eq!(status, case.status, "{name}");
+        assert_eq!(plain(&output.stdout), plain(&case.stdout), "{name}");
+        assert_eq!(output.status, case.status, "{name}");
     }
 }
 
 #[test]
 fn an_unknown_flag_is_refused_with_the_usage() {
-    if !many_ips_or_skip() {
-        return;
-    }
-    let case = Case::load("agent-bad-flag");
-    let (status, stdout) = case.start().end();
-    assert_eq!(status, Some(1));
+    needs!(MANY_IPS);
+    let stdout = Case::load("agent-bad-flag").agent.spawn().end().fails_with(1).stdout;
     assert!(stdout.starts_with("==> Usage: "), "{stdout}");
 }
 
 #[test]
 fn settings_of_multicast_dns_are_refused_in_the_words_of_serf() {
-    let dir = tempfile::tempdir().unwrap();
     let alone = "==> mDNS interface specified without enabling mDNS discovery\n";
     let nothing = "==> Invalid mDNS configuration: both IPv4 and IPv6 are disabled\n";
-    fs::write(dir.path().join("c.json"), r#"{"discover": "x", "mdns": {"disable_ipv4": true}}"#).unwrap();
+    let agent = like_serf("a").file("c.json", r#"{"discover": "x", "mdns": {"disable_ipv4": true}}"#);
     for (flags, expected) in
-        [(["-mdns-iface=lo", "-replay"], alone), (["-config-file=c.json", "-mdns-disable-ipv6"], nothing)]
+        [("-mdns-iface=lo -replay", alone), ("-config-file=c.json -mdns-disable-ipv6", nothing)]
     {
-        let words = [&["agent", "-bind=127.0.0.1:0"][..], &flags].concat();
-        let words: Vec<String> = words.into_iter().map(str::to_owned).collect();
-        let (status, stdout) = start_tidings(dir.path(), &words).end();
-        assert_eq!((status, stdout.as_str()), (Some(1), expected));
+        assert_eq!(agent.clone().flags(flags).spawn().end().fails_with(1).stdout, expected);
     }
 }
 
 #[test]
 fn warnings_come_first_and_the_agent_runs_as_recorded() {
-    if !many_ips_or_skip() {
-        return;
-    }
+    needs!(MANY_IPS);
     let case = Case::load("agent-warnings");
-    let process = case.start();
-    process.wait_for("Received event: member-join", 1);
-    assert_eq!(plain(&process.printed()), plain(&case.stdout));
-    process.signal("TERM");
-    assert_eq!(process.end().0, Some(1));
+    let mut agent = case.agent.start();
+    agent.wait_for("Received event: member-join", 1);
+    assert_eq!(plain(&agent.printed()), plain(&case.stdout));
+    agent.signal("TERM");
+    agent.end().fails_with(1);
 }
 
 #[test]
 fn an_advertised_address_is_shown_as_recorded() {
-    if !many_ips_or_skip() {
-        return;
-    }
-    let mut case = Case::load("agent-advertise-stdout");
+    needs!(MANY_IPS);
+    let case = Case::load("agent-advertise-stdout");
     let own = case.own;
-    case.words.extend(["-node=adv", "-profile=local"].map(str::to_owned));
-    case.words.push(format!("-bind={own}"));
-    case.words.push(format!("-rpc-addr={own}:7373"));
-    let process = case.start();
-    process.wait_for("EventMemberJoin", 1);
-    assert_eq!(plain(&process.printed()), plain(&case.stdout).replace("127.0.0.47", &own.to_string()));
+    let agent =
+        case.agent.flags(&format!("-node=adv -profile=local -bind={own} -rpc-addr={own}:7373")).start();
+    agent.wait_for("EventMemberJoin", 1);
+    assert_eq!(plain(&agent.printed()), plain(&case.stdout).replace("127.0.0.47", &own.to_string()));
 }
 
 /// Starts the agent of a recorded case about signals.
-fn signalled(name: &str, own: Ipv4Addr, json: &str) -> (Process, tempfile::TempDir) {
-    let dir = tempfile::tempdir().unwrap();
-    fs::write(dir.path().join("c.json"), json).unwrap();
-    let mut words = vec!["agent".to_owned(), "-config-file=c.json".into(), "-profile=local".into()];
-    words.extend([format!("-node={name}"), format!("-bind={own}"), format!("-rpc-addr={own}:7373")]);
-    let process = start_tidings(dir.path(), &words);
-    process.wait_for("EventMemberJoin", 1);
-    (process, dir)
+fn signalled(name: &str, own: Ipv4Addr, json: &str) -> Agent {
+    let flags = format!("-config-file=c.json -bind={own} -rpc-addr={own}:7373");
+    let agent = like_serf(name).file("c.json", json).flags(&flags).start();
+    agent.wait_for("EventMemberJoin", 1);
+    agent
 }
 
 #[test]
 fn signals_end_the_agent_as_recorded() {
-    if !many_ips_or_skip() {
-        return;
-    }
+    needs!(MANY_IPS);
     let cases = [
         ("agent-sigint-alone", &["INT"][..], "{}", "127.0.0.12"),
         ("agent-sigint-twice", &["INT", "INT"], "{}", "127.0.0.13"),
@@ -201,52 +185,44 @@ fn signals_end_the_agent_as_recorded() {
     ];
     for (name, signals, json, recorded) in cases {
         let case = Case::load(name);
-        let (process, _dir) = signalled(name, case.own, json);
+        let mut agent = signalled(name, case.own, json);
         for (index, signal) in signals.iter().enumerate() {
             if index > 0 {
                 // It has a second then: what it does before it ends.
-                process.wait_for("EventMemberLeave", 1);
+                agent.wait_for("EventMemberLeave", 1);
             }
-            process.signal(signal);
+            agent.signal(signal);
         }
-        let (status, stdout) = process.end();
+        let output = agent.end();
         let plain = |text: &str| without_received(&plain(text)).replace(recorded, &case.own.to_string());
-        assert_eq!(plain(&stdout), plain(&case.stdout), "{name}");
-        assert_eq!(status, case.status, "{name}");
+        assert_eq!(plain(&output.stdout), plain(&case.stdout), "{name}");
+        assert_eq!(output.status, case.status, "{name}");
     }
 }
 
 #[test]
 fn ports_in_use_are_named_as_recorded() {
-    if !many_ips_or_skip() {
-        return;
-    }
+    needs!(MANY_IPS);
     let (own, other) = (own_ip(), own_ip());
-    let (first, dir) = signalled("first", own, "{}");
-    let words = |bind: Ipv4Addr, rpc: Ipv4Addr| -> Vec<String> {
-        ["agent".to_owned(), "-node=x".into(), format!("-bind={bind}"), format!("-rpc-addr={rpc}:7373")]
-            .into()
-    };
+    let _first = signalled("first", own, "{}");
     for (name, bind, rpc) in [("agent-bind-port-busy", own, other), ("agent-rpc-port-busy", other, own)] {
         let case = Case::load(name);
-        let (status, stdout) = start_tidings(dir.path(), &words(bind, rpc)).end();
+        let flags = format!("-bind={bind} -rpc-addr={rpc}:7373");
+        let stdout = like_serf("x").without("-profile").flags(&flags).spawn().end().fails_with(1).stdout;
         let recorded = case.stdout.replace("127.0.0.45", &own.to_string());
         // Of Serf's output at that point, only the errors about what cannot be served are printed.
         let cause = recorded.find("listen tcp").map(|at| &recorded[at..]).unwrap();
         let what = if name == "agent-rpc-port-busy" { "RPC listener" } else { "gossip" };
         let expected = format!("==> Starting Serf agent...\n==> Error starting {what}: {cause}");
         assert_eq!(stdout.trim_end(), expected.trim_end(), "{name}");
-        assert_eq!(status, Some(1), "{name}");
     }
-    drop(first);
 }
 
 #[test]
 fn a_start_that_fails_suggests_a_fix() {
-    let dir = tempfile::tempdir().unwrap();
     let busy = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let busy = format!("-rpc-addr={}", busy.local_addr().unwrap());
-    fs::write(dir.path().join("empty"), "").unwrap();
+    let agent = Agent::named("x").without("-profile -http-addr").file("empty", "");
     for (flag, expected) in [
         ("-encrypt=abc", "Generate one with `tidings keygen`"),
         ("-iface=nosuch", "-iface=nosuch: choose one of the interfaces that have an address: "),
@@ -256,58 +232,39 @@ fn a_start_that_fails_suggests_a_fix() {
         ("-keyring-file=empty", "Generate a key with `tidings keygen`"),
         ("-profile=fast", "lan, wan and local"),
     ] {
-        let words = ["agent", "-node=x", "-bind=127.0.0.1:0", "-rpc-addr=127.0.0.1:0", flag];
-        let mut command = Command::new(env!("CARGO_BIN_EXE_tidings"));
-        let (status, printed) = Process::spawn_with_stderr(command.args(words).current_dir(dir.path())).end();
-        assert!(status == Some(1) && printed.contains(expected), "{flag}: {printed}");
+        agent.clone().arg(flag).spawn().end().fails_with(1).stdout_has(expected);
     }
 }
 
 #[test]
 fn an_agent_that_loses_its_name_ends_as_one_that_failed() {
-    if !many_ips_or_skip() {
-        return;
-    }
+    needs!(MANY_IPS);
     let own = own_ip();
-    let (first, dir) = signalled("taken", own, "{}");
-    let (_third, _dir) = joined("other", own);
-    let mut words =
-        ["agent", "-node=taken", "-profile=local", "-rpc-addr=127.0.0.1:0"].map(str::to_owned).to_vec();
-    words.extend([format!("-bind={}", own_ip()), format!("-join={own}")]);
-    let (status, printed) = start_tidings(dir.path(), &words).end();
-    assert_eq!(status, Some(1), "{printed}");
-    drop(first);
-}
-
-/// Starts an agent that joins another one.
-fn joined(name: &str, seed: Ipv4Addr) -> (Process, tempfile::TempDir) {
-    let (process, dir) = signalled(name, own_ip(), &format!(r#"{{"start_join": ["{seed}"]}}"#));
-    process.wait_for("Join completed", 1);
-    (process, dir)
+    let _first = signalled("taken", own, "{}");
+    let third = signalled("other", own_ip(), &format!(r#"{{"start_join": ["{own}"]}}"#));
+    third.wait_for("Join completed", 1);
+    like_serf("taken").flags(&format!("-bind={} -join={own}", own_ip())).spawn().end().fails_with(1);
 }
 
 #[test]
 fn a_reload_takes_over_what_it_can_and_survives_broken_files() {
-    if !many_ips_or_skip() {
-        return;
-    }
-    let (process, dir) = signalled("reloader", own_ip(), r#"{"tags": {"v": "1"}}"#);
-    let file = dir.path().join("c.json");
+    needs!(MANY_IPS);
+    let mut agent = signalled("reloader", own_ip(), r#"{"tags": {"v": "1"}}"#);
     let reload = |json: &str, times: usize| {
-        fs::write(&file, json).unwrap();
-        process.signal("HUP");
-        process.wait_for("==> Reloading configuration...", times);
+        agent.write("c.json", json);
+        agent.signal("HUP");
+        agent.wait_for("==> Reloading configuration...", times);
     };
     let later = r#""protocol": 4, "timings": {"probe": {"interval": "2s"}}"#;
     reload(&format!(r#"{{"tags": {{"v": "2", "w": "3"}}, "log_level": "debug", {later}}}"#), 1);
-    process.wait_for("EventMemberUpdate: reloader", 1);
-    process.wait_for("Restart required for changed settings: protocol, timings", 1);
+    agent.wait_for("EventMemberUpdate: reloader", 1);
+    agent.wait_for("Restart required for changed settings: protocol, timings", 1);
     reload(r#"{"nope": 1}"#, 2);
-    process.wait_for("==> Failed to reload configs", 1);
+    agent.wait_for("==> Failed to reload configs", 1);
     reload(r#"{"log_level": "loud", "tags": {"v": "2", "w": "3"}, "leave_on_terminate": true}"#, 3);
-    process.wait_for("==> Invalid log level: LOUD. Valid log levels are: [TRACE DEBUG INFO WARN ERR]", 1);
-    process.signal("TERM");
-    let (status, stdout) = process.end();
+    agent.wait_for("==> Invalid log level: LOUD. Valid log levels are: [TRACE DEBUG INFO WARN ERR]", 1);
+    agent.signal("TERM");
+    let Output { status, stdout, .. } = agent.end();
     assert_eq!(status, Some(0), "leave_on_terminate was taken over");
     let broken = "==> Caught signal: hangup\n==> Reloading configuration...\n==> Error decoding 'c.json': 1 error(s) \
                   decoding:\n\n* '' has invalid keys: nope\n==> Failed to reload configs\n";
@@ -317,21 +274,17 @@ fn a_reload_takes_over_what_it_can_and_survives_broken_files() {
 
 #[test]
 fn an_agent_survives_a_closed_stderr() {
-    let dir = tempfile::tempdir().unwrap();
-    write(dir.path(), "c.json", "{}");
-    let (reader, writer) = std::io::pipe().unwrap();
-    drop(reader);
-    let words = ["agent", "-bind=127.0.0.1:0", "-rpc-addr=127.0.0.1:0", "-config-file=c.json"];
-    let mut command = Command::new(env!("CARGO_BIN_EXE_tidings"));
-    let process = Process::spawn(command.args(words).current_dir(dir.path()).stderr(writer));
-    process.wait_for("Log data will now stream", 1);
-    process.signal("USR1");
+    // Redirects stderr to a pipe, and then closes the pipe's only reader.
+    let script = r#"mkfifo pipe && exec 3<>pipe && exec "$@" 2>pipe 3<&-"#;
+    let agent = like_serf("a").without("-profile").file("c.json", "{}").flags("-config-file=c.json");
+    let mut agent = agent.under(["sh", "-c", script, "sh"]).start();
+    agent.signal("USR1");
     // What is allowed there is printed as an error.
-    write(dir.path(), "c.json", r#"{"nope": 1}"#);
-    process.signal("HUP");
-    process.wait_for("==> Failed to reload configs", 1);
-    process.signal("INT");
-    assert_eq!(process.end().0, Some(0));
+    agent.write("c.json", r#"{"nope": 1}"#);
+    agent.signal("HUP");
+    agent.wait_for("==> Failed to reload configs", 1);
+    agent.signal("INT");
+    agent.end().succeeds();
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! A command never runs under a lock, an election or a registration without its watchdog.
 
-use super::host;
-use crate::support::start::host::assert_has;
+use super::host::{self, VETH};
+use crate::kit::{assert_contains, needs};
 
 const WITHOUT_PROC: &str = r#"
 tidings agent -dev -node=a > agent.log &
@@ -17,11 +17,12 @@ tidings lock -timeout=5s job 'echo the lock was released'
 
 #[test]
 fn a_command_is_not_run_if_its_watchdog_cannot_start() {
-    let Some(output) = host::run(WITHOUT_PROC) else { return };
+    needs!(IP, VETH);
+    let output = host::run(WITHOUT_PROC);
     let reason =
         "cannot start the watchdog that stops the command if this process dies: /proc is not mounted";
     assert_eq!(output.matches(reason).count(), 3, "{output}");
-    assert_has(
+    assert_contains(
         &output,
         &["lock: 1\n", "elect: 126", "register: 126", "No such file", "the lock was released"],
     );

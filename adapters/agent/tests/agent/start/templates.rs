@@ -1,7 +1,7 @@
 //! Address templates. The expected addresses are the ones that Consul 1.7.3 chooses on the same host.
 
-use super::host;
-use crate::support::start::host::assert_has;
+use super::host::{self, VETH};
+use crate::kit::{assert_contains, needs};
 
 const HOST: &str = "
 ip link add a0 type veth peer name b0 && ip link set a0 up && ip link set b0 up
@@ -13,6 +13,7 @@ until ip link show b0 | grep -q 'state UP'; do sleep 0.05; done
 
 #[test]
 fn templates_work_in_every_address_setting() {
+    needs!(IP, VETH);
     let script = r#"
 cat > a.hcl <<'END'
 bind          = "{{ GetInterfaceIP \"a0\" }}"
@@ -33,8 +34,8 @@ tidings reload -config-file=a.hcl
 tidings agent -node=b -bind='{{ GetPrivateIP }}:1' -rpc-addr=off -join='{{ GetInterfaceIP "a0" }}:7946' > b.log &
 await 'Log data' b.log; cat b.log
 "#;
-    let Some(output) = host::run(&format!("{HOST}{script}")) else { return };
-    assert_has(
+    let output = host::run(&format!("{HOST}{script}"));
+    assert_contains(
         &output,
         &[
             "Bind addr: '10.2.0.5:7946'",
@@ -52,6 +53,7 @@ await 'Log data' b.log; cat b.log
 
 #[test]
 fn a_list_of_templates_in_consuls_bind_addr_must_select_one_address() {
+    needs!(IP, VETH);
     let script = r#"
 present='{{ GetInterfaceIP "a0" }}' absent='{{ GetInterfaceIP "eth0" }}'
 tidings migrate config -data-dir=d -bind="$present $absent" -serf-lan-port=1
@@ -60,8 +62,8 @@ tidings agent -consul -check-config -data-dir=d -bind="$absent $absent"
 tidings agent -consul -check-config -data-dir=d -bind="$present "'{{ GetInterfaceIPs "lo" }}'
 echo done
 "#;
-    let Some(output) = host::run(&format!("{HOST}{script}")) else { return };
-    assert_has(
+    let output = host::run(&format!("{HOST}{script}"));
+    assert_contains(
         &output,
         &[
             r#""bind": "10.2.0.5:1""#,
@@ -75,14 +77,15 @@ echo done
 
 #[test]
 fn unusable_templates_get_advice_and_no_dns_lookup() {
+    needs!(IP, VETH);
     let script = r#"
 tidings agent -bind='{{ range GetPrivateInterfaces }}{{ end }}'
 tidings agent -bind='{{ GetInterfaceIP "eth0" }}'
 tidings agent -check-config -retry-join='{{ $secret := "S3CRET" }}'
 dns_queries
 "#;
-    let Some(output) = host::run(&format!("{HOST}{script}")) else { return };
-    assert_has(
+    let output = host::run(&format!("{HOST}{script}"));
+    assert_contains(
         &output,
         &[
             "Invalid bind address: unsupported address template; use {{ GetInterfaceIP \"NAME\" }}",
@@ -97,12 +100,16 @@ dns_queries
 
 #[test]
 fn a_pipeline_must_select_one_bind_address() {
+    needs!(IP, VETH);
     let script = r#"
 pipeline='GetPrivateInterfaces | include "network" "10.0.0.0/8" | sort "-size"'
 tidings agent -bind="{{ $pipeline | join \"address\" \" \" }}"
 tidings agent -bind="{{ $pipeline | attr \"address\" }}" > a.log &
 await 'Log data' a.log; cat a.log
 "#;
-    let Some(output) = host::run(&format!("{HOST}{script}")) else { return };
-    assert_has(&output, &["selects 2 addresses, but this setting takes one", "Bind addr: '10.1.0.5:7946'"]);
+    let output = host::run(&format!("{HOST}{script}"));
+    assert_contains(
+        &output,
+        &["selects 2 addresses, but this setting takes one", "Bind addr: '10.1.0.5:7946'"],
+    );
 }
