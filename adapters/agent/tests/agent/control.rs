@@ -1,23 +1,13 @@
 //! The doors by which an agent is commanded: JSON over HTTP, socket files, and neither.
 
-use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
-use std::process::{Command, Stdio};
-use std::time::Duration;
 
 use serde_json::{Value, json};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;
 
-use crate::support::web::{Response, get, request, send};
-use crate::support::{Spec, agent, cluster, start_alpha};
-
-const TIMEOUT: Duration = Duration::from_secs(60);
-
-async fn post(addr: SocketAddr, operation: &str, body: &Value) -> Response {
-    send(addr, "POST", &format!("/v1/control/{operation}"), &[], &body.to_string()).await
-}
+use crate::kit::wait::TIMEOUT;
+use crate::kit::{Agent, Cluster, Http as _, Request, assert_contains, tidings};
 
 /// An answer that goes on.
 struct Lines {
@@ -26,12 +16,10 @@ struct Lines {
 }
 
 impl Lines {
-    async fn open(addr: SocketAddr, method: &str, path: &str, body: &str) -> Lines {
-        let mut stream = TcpStream::connect(addr).await.unwrap();
-        let len = body.len();
-        let head =
-            format!("{method} /v1/control/{path} HTTP/1.1\r\nHost: {addr}\r\nContent-Length: {len}\r\n\r\n");
-        stream.write_all((head + body).as_bytes()).await.unwrap();
+    async fn open(request: Request) -> Lines {
+        let stream = request.header("Connection", "keep-alive").open();
+        stream.set_nonblocking(true).unwrap();
+        let stream = TcpStream::from_std(stream).unwrap();
         let mut lines = Lines { stream, seen: String::new() };
         assert!(lines.until("\r\n\r\n").await.contains("Content-Type: application/x-ndjson"));
         lines
@@ -64,29 +52,29 @@ impl Lines {
 
 #[tokio::test]
 async fn what_rpc_can_is_served_as_json() {
-    let alpha = Spec::new("alpha", &["-http-addr=127.0.0.1:0", "-tag=role=web"]);
-    let pair = cluster(&[alpha, Spec::new("beta", &[])]).await;
-    let http = pair.agents[0].http().unwrap().addr();
+    let agents = [Agent::named("alpha").flags("-tag=role=web"), Agent::named("beta").without("-http-addr")];
+    let pair = Cluster::of(agents).start_in_process().await;
+    let alpha = &pair[0];
 
-    let found = get(http, "/v1/control/members?tags.role=w.b&status=alive").await.json();
+    let found = alpha.get("/v1/control/members?tags.role=w.b&status=alive").await.json();
     assert_eq!(found["members"][0]["name"], "alpha");
     assert_eq!(found["members"].as_array().unwrap().len(), 1);
-    let all = get(http, "/v1/control").await.json();
+    let all = alpha.get("/v1/control").await.json();
     assert!(all["operations"].as_array().unwrap().contains(&json!({"name": "leave", "method": "POST"})));
-    assert_eq!(get(http, "/v1/control/stats").await.json()["agent"]["name"], "alpha");
-    assert!(get(http, "/v1/control/get-coordinate?node=alpha").await.json()["coord"]["vec"].is_array());
-    assert_eq!(get(http, "/v1/control/get-coordinate?node=x").await.json(), json!({"coord": null}));
+    assert_eq!(alpha.get("/v1/control/stats").await.json()["agent"]["name"], "alpha");
+    assert!(alpha.get("/v1/control/get-coordinate?node=alpha").await.json()["coord"]["vec"].is_array());
+    assert_eq!(alpha.get("/v1/control/get-coordinate?node=x").await.json(), json!({"coord": null}));
     assert_eq!(
-        post(http, "tags", &json!({"tags": {"a": "1"}, "delete_tags": ["role"]})).await.json(),
+        alpha.post("/v1/control/tags", json!({"tags": {"a": "1"}, "delete_tags": ["role"]})).await.json(),
         json!({})
     );
-    assert_eq!(get(http, "/v1/control/stats").await.json()["tags"], json!({"a": "1"}));
-    let keys = post(http, "list-keys", &json!({})).await.json();
+    assert_eq!(alpha.get("/v1/control/stats").await.json()["tags"], json!({"a": "1"}));
+    let keys = alpha.post("/v1/control/list-keys", json!({})).await.json();
     assert_eq!((&keys["num_err"], &keys["error"]), (&json!(2), &json!("2/2 nodes reported failure")));
 
-    let mut events = Lines::open(http, "GET", "stream?type=user,query", "").await;
+    let mut events = Lines::open(alpha.get("/v1/control/stream?type=user,query")).await;
     let event = json!({"name": "deploy", "payload": "v1.2"});
-    assert_eq!(post(http, "event", &event).await.json(), json!({}));
+    assert_eq!(alpha.post("/v1/control/event", &event).await.json(), json!({}));
     let received = events.next().await;
     assert_eq!(
         (&received["event"], &received["name"], &received["payload"]),
@@ -94,58 +82,36 @@ async fn what_rpc_can_is_served_as_json() {
     );
     let question =
         json!({"name": "load", "payload_base64": "/w==", "filter_nodes": ["alpha"], "timeout": "30s"});
-    let mut answers = Lines::open(http, "POST", "query", &question.to_string()).await;
+    let mut answers = Lines::open(alpha.post("/v1/control/query", question)).await;
     let received = events.next().await;
     assert_eq!((&received["name"], &received["payload_base64"]), (&json!("load"), &json!("/w==")));
     let answer = json!({"id": received["id"], "payload": "0.5"});
-    assert_eq!(post(http, "respond", &answer).await.json(), json!({}));
+    assert_eq!(alpha.post("/v1/control/respond", &answer).await.json(), json!({}));
     assert_eq!(answers.next().await, json!({"type": "response", "from": "alpha", "payload": "0.5"}));
-    let mut log = Lines::open(http, "GET", "monitor?log_level=debug", "").await;
+    let mut log = Lines::open(alpha.get("/v1/control/monitor?log_level=debug")).await;
     log.until("Requesting user event send: deploy").await;
 }
 
 #[tokio::test]
 async fn forbidden_and_malformed_queries_get_errors() {
-    let alpha = agent(&Spec::new("alpha", &["-http-addr=127.0.0.1:0"])).await;
-    let http = alpha.http().unwrap().addr();
-    let reported = async |method: &str, path: &str, headers: &[(&str, &str)], body: &str| {
-        let answer = send(http, method, path, headers, body).await;
-        (answer.status, answer.text())
-    };
-    let text = |text: &str| text.to_owned();
+    let alpha = Agent::named("alpha").start_in_process().await;
     assert_eq!(
-        reported("GET", "/v1/control/nonsense", &[], "").await,
-        (404, text("unknown operation \"nonsense\""))
+        alpha.get("/v1/control/nonsense").await.has_status(404).text(),
+        "unknown operation \"nonsense\""
     );
-    assert_eq!(reported("GET", "/v1/control/leave", &[], "").await, (405, text("method GET not allowed")));
-    let (status, why) = reported("POST", "/v1/control/event", &[], r#"{"nam": "x"}"#).await;
-    assert!(status == 400 && why.starts_with("unknown field `nam`, expected one of `name`"), "{why}");
-    let (status, why) = reported("GET", "/v1/control/members?name=(", &[], "").await;
-    assert!(
-        status == 400 && why.starts_with("\"(\" is not a valid regular expression: unclosed group"),
-        "{why}"
-    );
-    let page = [("Origin", "http://evil.example")];
-    let (status, why) = reported("POST", "/v1/control/leave", &page, "").await;
-    assert!(status == 403 && why.contains("cross-site request"), "{why}");
+    assert_eq!(alpha.get("/v1/control/leave").await.has_status(405).text(), "method GET not allowed");
+    let why = alpha.post("/v1/control/event", r#"{"nam": "x"}"#).await.has_status(400).text();
+    assert!(why.starts_with("unknown field `nam`, expected one of `name`"), "{why}");
+    let why = alpha.get("/v1/control/members?name=(").await.has_status(400).text();
+    assert!(why.starts_with("\"(\" is not a valid regular expression: unclosed group"), "{why}");
+    let from_page = alpha.post("/v1/control/leave", "").header("Origin", "http://evil.example");
+    let why = from_page.await.has_status(403).text();
+    assert!(why.contains("cross-site request"), "{why}");
 
-    let json = Some(r#"{"http_control": false}"#);
-    let beta = agent(&Spec { json, ..Spec::new("beta", &["-http-addr=127.0.0.1:0"]) }).await;
-    let http = beta.http().unwrap().addr();
-    let closed = get(http, "/v1/control/members").await;
-    assert_eq!((closed.status, closed.text().contains("http_control")), (403, true));
-    assert_eq!(get(http, "/v1/agent/members").await.status, 200, "the rest of HTTP stays");
-}
-
-/// Runs a command in a directory; status and output.
-fn run(dir: &Path, rpc: Option<&str>, words: &[&str]) -> (Option<i32>, String) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_tidings"));
-    command.args(words).current_dir(dir).stdin(Stdio::null());
-    command.envs(rpc.map(|rpc| ("SERF_RPC_ADDR", rpc)));
-    let output = command.output().unwrap();
-    let text =
-        String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
-    (output.status.code(), text)
+    let beta = Agent::named("beta").config(&json!({"http_control": false})).start_in_process().await;
+    let why = beta.get("/v1/control/members").await.has_status(403).text();
+    assert!(why.contains("http_control"), "{why}");
+    assert_eq!(beta.get("/v1/agent/members").await.status, 200, "the rest of HTTP stays");
 }
 
 #[test]
@@ -154,53 +120,42 @@ fn an_agent_is_commanded_by_a_socket_file() {
     let path = dir.path().join("rpc.sock");
     let url = format!("unix://{}", path.display());
     let flag = format!("-rpc-addr={url}");
-    std::fs::write(dir.path().join("mode.json"), r#"{"rpc_socket_mode": "0660"}"#).unwrap();
-    let start = || start_alpha(dir.path(), &[&flag, "-config-file=mode.json"]);
-    let first = start();
-    first.wait_for("Log data will now stream", 1);
+    let agent = Agent::named("alpha")
+        .without("-http-addr")
+        .separate_stderr()
+        .arg(&flag)
+        .config(&json!({"rpc_socket_mode": "0660"}));
+    let first = agent.clone().start();
     assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o660);
     for rpc in [url.as_str(), path.to_str().unwrap()] {
-        let (status, members) = run(dir.path(), Some(rpc), &["members"]);
-        assert!(status == Some(0) && members.starts_with("alpha  127.0.0.1:"), "{members}");
+        let members = tidings("members").env("SERF_RPC_ADDR", rpc).succeeds().text();
+        assert!(members.starts_with("alpha  127.0.0.1:"), "{members}");
     }
-    let (status, printed) = start().end();
-    assert_eq!(status, Some(1));
     let expected = format!("listen unix {}: bind: address already in use", path.display());
-    assert!(printed.contains(&expected), "{printed}");
+    agent.clone().spawn().end().fails_with(1).stdout_has(&expected);
 
     // Killed, it leaves its socket.
     drop(first);
-    let (status, printed) = run(dir.path(), None, &["members", &flag]);
-    assert!(
-        status == Some(1) && printed.contains("connect: connection refused\nHint: the agent that created"),
-        "{printed}"
-    );
-    let second = start();
-    second.wait_for("Log data will now stream", 1);
-    let (status, printed) = run(dir.path(), None, &["leave", &flag]);
-    assert_eq!((status, printed.as_str()), (Some(0), "Graceful leave complete\n"));
-    assert_eq!(second.end().0, Some(0));
+    let printed = tidings("members").arg(&flag).fails_with(1).text();
+    assert!(printed.contains("connect: connection refused\nHint: the agent that created"), "{printed}");
+    let mut second = agent.start();
+    assert_eq!(tidings("leave").arg(&flag).succeeds().text(), "Graceful leave complete\n");
+    second.end().succeeds();
     assert!(!path.exists(), "the socket goes with its agent");
 }
 
 #[test]
 fn without_rpc_an_agent_is_commanded_over_http_or_by_signals() {
-    let dir = tempfile::tempdir().unwrap();
-    let agent = start_alpha(dir.path(), &["-rpc-addr=off", "-http-addr=127.0.0.1:0"]);
-    let http: SocketAddr = agent.shown("HTTP addr");
+    let mut agent = Agent::named("alpha").flags("-rpc-addr=off").separate_stderr().start();
     assert!(!agent.printed().contains("Warning"), "{}", agent.printed());
-    assert_eq!(request(http, "POST", "/v1/control/reload", "").json(), json!({}));
+    assert_eq!(agent.post("/v1/control/reload", "").send().json(), json!({}));
     agent.wait_for("Reloading configuration...", 1);
-    assert_eq!(request(http, "POST", "/v1/control/leave", "").json(), json!({}));
-    assert_eq!(agent.end().0, Some(0));
+    assert_eq!(agent.post("/v1/control/leave", "").send().json(), json!({}));
+    agent.end().succeeds();
 
-    let agent = start_alpha(dir.path(), &["-rpc-addr=none"]);
-    agent.wait_for("Log data will now stream", 1);
-    assert!(
-        agent.printed().contains("Warning: RPC and the HTTP control API are both disabled"),
-        "{}",
-        agent.printed()
-    );
+    let mut agent =
+        Agent::named("alpha").without("-http-addr").flags("-rpc-addr=none").separate_stderr().start();
+    assert_contains(&agent.printed(), &["Warning: RPC and the HTTP control API are both disabled"]);
     agent.signal("INT");
-    assert_eq!(agent.end().0, Some(0));
+    agent.end().succeeds();
 }
