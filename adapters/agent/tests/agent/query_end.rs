@@ -1,20 +1,17 @@
 //! A query ends when no member can respond any more, and not before.
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
+use serde_json::json;
 use tidings_client::Client;
 use tidings_client::protocol::{Query, QueryRecordKind, StreamRecord};
 use tidings_core::Event;
-use tidings_test_support::wait::poll_async;
 use tidings_tokio::Notice;
 use tokio::time::{sleep, timeout};
 
-use crate::support::{Process, Spec, agent, own_addr, start_alpha};
+use crate::kit::Agent;
+use crate::kit::wait::{TIMEOUT, until_async};
 
-const LIMIT: Duration = Duration::from_secs(60);
-/// Makes the default time-out of a query longer than [`LIMIT`].
-const SLOW: &str = r#"{"timings": {"queries": {"timeout_mult": 1000}}}"#;
 /// Ample time for a member to decline by mistake.
 const LATER: Duration = Duration::from_millis(500);
 
@@ -23,7 +20,7 @@ async fn query(client: &Client, name: &str, request_ack: bool) -> (usize, Vec<St
     let mut records =
         client.query(Query { name: name.into(), request_ack, ..Query::default() }).await.unwrap();
     let (mut acks, mut responses) = (0, Vec::new());
-    while let Some(record) = timeout(LIMIT, records.next()).await.expect("an early end").unwrap() {
+    while let Some(record) = timeout(TIMEOUT, records.next()).await.expect("an early end").unwrap() {
         match record.kind {
             QueryRecordKind::Ack => acks += 1,
             QueryRecordKind::Response => responses.push(record.from),
@@ -33,33 +30,19 @@ async fn query(client: &Client, name: &str, request_ack: bool) -> (usize, Vec<St
     (acks, responses)
 }
 
-async fn connect(agent: &Process) -> Client {
-    Client::connect(&agent.shown::<SocketAddr>("RPC addr").to_string(), None).await.unwrap()
-}
-
-async fn until_members(client: &Client, count: usize) {
-    poll_async(async || {
-        if client.members().await.unwrap().len() >= count {
-            Ok(())
-        } else {
-            Err("the agents do not find each other".to_owned())
-        }
-    })
-    .await;
-}
-
 #[tokio::test]
 async fn a_query_waits_only_for_members_that_may_respond() {
-    let dir = tempfile::tempdir().unwrap();
-    std::fs::write(dir.path().join("slow.json"), SLOW).unwrap();
-    let rpc = || format!("-rpc-addr={}", own_addr());
-    let alpha = start_alpha(dir.path(), &["-config-file=slow.json", &rpc()]);
-    let client = connect(&alpha).await;
-    let join = format!("-join={}", client.members().await.unwrap()[0].gossip_addr());
-    let handlers = ["-event-handler=query:load=sleep 0.5; echo 1", "-event-handler=query:quiet=true"];
-    let beta = start_alpha(dir.path(), &[&["-node=beta", &join, &rpc()], &handlers[..]].concat());
-    let other = connect(&beta).await;
-    until_members(&client, 2).await;
+    // Makes the default timeout of a query longer than `TIMEOUT`.
+    let slow = json!({"timings": {"queries": {"timeout_mult": 1000}}});
+    let alpha = Agent::named("alpha").without("-http-addr").config(&slow).start();
+    let client = Client::connect(&alpha.rpc().to_string(), None).await.unwrap();
+    let beta = Agent::named("beta")
+        .without("-http-addr")
+        .arg(format!("-join={}", alpha.gossip()))
+        .args(["-event-handler=query:load=sleep 0.5; echo 1", "-event-handler=query:quiet=true"])
+        .start();
+    let other = Client::connect(&beta.rpc().to_string(), None).await.unwrap();
+    until_async("alpha knows beta", async || client.members().await.unwrap().len() >= 2).await;
     for (name, responses) in [("load", &["beta"][..]), ("quiet", &[]), ("unknown", &[])] {
         for (ack, acks) in [(true, 2), (false, 0)] {
             let found = query(&client, name, ack).await;
@@ -77,11 +60,11 @@ async fn a_query_waits_only_for_members_that_may_respond() {
     assert_eq!(tokio::join!(query(&client, "quiet", true), respond).0, (2, vec!["beta".to_owned()]));
     assert_eq!(query(&client, "unknown", true).await, (2, vec![]));
 
-    let embedded = agent(&Spec::new("embedded", &[])).await;
-    let (node, seed) = (embedded.control().node(), join.trim_start_matches("-join="));
+    let embedded = Agent::named("embedded").without("-http-addr").start_in_process().await;
+    let node = embedded.control().node();
     let mut events = node.subscribe();
-    embedded.control().join(vec![seed.to_owned()], false).await.unwrap();
-    until_members(&client, 3).await;
+    embedded.join(alpha.gossip()).await;
+    until_async("alpha knows the embedded agent", async || client.members().await.unwrap().len() >= 3).await;
     let respond = async {
         while let Some(notice) = events.next().await {
             if let Notice::Event(event) = notice
