@@ -2,7 +2,6 @@
 #![expect(deprecated)]
 
 use std::collections::BTreeMap;
-use std::process::Command;
 use std::sync::Arc;
 
 use tidings::agent::{Agent, Control};
@@ -13,8 +12,7 @@ use tidings_core::Config;
 use tidings_tokio::{Options, spawn};
 use tokio::net::TcpListener;
 
-use crate::support::start_alpha;
-use crate::support::web::send;
+use crate::kit::{self, Command, Http as _, PROGRAM};
 
 #[tokio::test]
 async fn a_server_takes_its_settings_one_by_one() {
@@ -39,9 +37,8 @@ async fn a_server_takes_its_settings_one_by_one() {
         reload: tokio::sync::mpsc::channel(1).0,
     };
     let server = Server::start(TcpListener::bind("127.0.0.1:0").await.unwrap(), setup).unwrap();
-    let answer = send(server.addr(), "GET", "/v1/catalog/datacenters?token=secret", &[], "").await;
-    assert_eq!((answer.status, answer.text().as_str()), (200, r#"["dc7"]"#));
-    assert_eq!(send(server.addr(), "GET", "/v1/catalog/datacenters", &[], "").await.status, 403);
+    assert_eq!(server.addr().get("/v1/catalog/datacenters?token=secret").await.ok().text(), r#"["dc7"]"#);
+    server.addr().get("/v1/catalog/datacenters").await.has_status(403);
     node.shutdown().await.unwrap();
 }
 
@@ -65,16 +62,10 @@ async fn errors_of_the_start_become_texts() {
 
 #[test]
 fn a_script_uses_keys_sessions_and_locks() {
-    let dir = tempfile::tempdir().unwrap();
-    let agent = start_alpha(dir.path(), &["-http-addr=127.0.0.1:0", "-data-dir=data", "-store"]);
-    let output = Command::new("sh")
-        .args([
-            concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/store.sh"),
-            env!("CARGO_BIN_EXE_tidings"),
-        ])
-        .env("TIDINGS_HTTP_ADDR", agent.shown::<String>("HTTP addr"))
+    let agent = kit::Agent::named("alpha").store().start();
+    Command::new("sh")
+        .args([concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/store.sh"), PROGRAM])
+        .env("TIDINGS_HTTP_ADDR", agent.http().to_string())
         .env("SHELL", "/bin/sh")
-        .output()
-        .unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        .succeeds();
 }
