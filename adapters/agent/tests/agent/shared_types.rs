@@ -5,8 +5,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tidings_client::consul::{Check, HealthEntry, KvEntry, Node, Session};
 
-use crate::support::start_alpha;
-use crate::support::web::request;
+use crate::kit::{Agent, Http as _};
 
 #[track_caller]
 fn read_back<T: DeserializeOwned + Serialize>(json: &Value) -> Vec<T> {
@@ -18,14 +17,7 @@ fn read_back<T: DeserializeOwned + Serialize>(json: &Value) -> Vec<T> {
 
 #[test]
 fn responses_read_back_into_the_shared_types() {
-    let dir = tempfile::tempdir().unwrap();
-    let agent = start_alpha(dir.path(), &["-dev", "-http-addr=127.0.0.1:0", "-dns-addr=127.0.0.1:0"]);
-    let addr = agent.shown("HTTP addr");
-    let get = |path: &str| request(addr, "GET", path, "").json();
-    let send = |method, path: &str, body: Value| {
-        let response = request(addr, method, path, &body.to_string());
-        assert_eq!(response.status, 200, "{path}: {}", response.text());
-    };
+    let agent = Agent::named("alpha").flags("-dev").dns().start();
     let full = json!({
         "Node": "printer", "Address": "192.0.2.9", "NodeMeta": {"floor": "2"}, "TaggedAddresses": {"wan": "192.0.2.10"},
         "Service": {
@@ -37,23 +29,23 @@ fn responses_read_back_into_the_shared_types() {
             "Definition": {"HTTP": "http://192.0.2.11/", "Interval": "10s", "Header": {"X-Probe": ["a"]}},
         },
     });
-    send("PUT", "/v1/catalog/register", full);
-    send("PUT", "/v1/agent/service/register", json!({"Name": "web"}));
-    send("PUT", "/v1/kv/key?flags=7", json!("value"));
-    send("PUT", "/v1/session/create", json!({"Name": "holder", "TTL": "30s"}));
-    send("POST", "/v1/query", json!({"Name": "all-web", "Service": {"Service": "web"}}));
+    agent.put("/v1/catalog/register", full).send().ok();
+    agent.put("/v1/agent/service/register", json!({"Name": "web"})).send().ok();
+    agent.put("/v1/kv/key?flags=7", json!("value")).send().ok();
+    agent.put("/v1/session/create", json!({"Name": "holder", "TTL": "30s"})).send().ok();
+    agent.post("/v1/query", json!({"Name": "all-web", "Service": {"Service": "web"}})).send().ok();
 
-    let health = get("/v1/health/service/web");
+    let health = agent.get("/v1/health/service/web").send().json();
     let entries = read_back::<HealthEntry>(&health);
     let seen: Vec<_> =
         entries.iter().map(|it| (&*it.node.name, it.service.port, it.health().as_str())).collect();
     assert_eq!(seen, [("alpha", 0, "passing"), ("printer", 80, "warning")]);
-    read_back::<Node>(&get("/v1/catalog/nodes"));
-    read_back::<Check>(&get("/v1/health/state/any"));
-    assert_eq!(read_back::<KvEntry>(&get("/v1/kv/key"))[0].flags, 7);
-    assert_eq!(read_back::<Session>(&get("/v1/session/list"))[0].ttl, "30s");
+    read_back::<Node>(&agent.get("/v1/catalog/nodes").send().json());
+    read_back::<Check>(&agent.get("/v1/health/state/any").send().json());
+    assert_eq!(read_back::<KvEntry>(&agent.get("/v1/kv/key").send().json())[0].flags, 7);
+    assert_eq!(read_back::<Session>(&agent.get("/v1/session/list").send().json())[0].ttl, "30s");
     // A prepared query converts the catalog's entries to the shared types directly.
-    assert_eq!(get("/v1/query/all-web/execute?unshuffled")["Nodes"], health);
+    assert_eq!(agent.get("/v1/query/all-web/execute?unshuffled").send().json()["Nodes"], health);
 }
 
 #[test]
