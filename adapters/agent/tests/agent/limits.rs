@@ -1,14 +1,26 @@
 //! What a client cannot do to an agent.
 
 use std::net::SocketAddr;
-use std::time::Duration;
 
-use tidings_client::protocol::{Event, Message as _, Request, ResponseHeader, Stream};
+use serde_json::json;
+use tidings_client::protocol::{Event, Handshake, Message as _, Request, ResponseHeader, Stream};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use crate::support::limits::{encoded, handshake};
-use crate::support::{Spec, agent, own_addr, start_alpha};
+use crate::kit::wait::TIMEOUT;
+use crate::kit::{Agent, Command, needs};
+
+fn encoded(requests: impl IntoIterator<Item = Request>) -> Vec<u8> {
+    let mut out = Vec::new();
+    for (seq, request) in requests.into_iter().enumerate() {
+        request.encode(seq as u64, &mut out);
+    }
+    out
+}
+
+fn handshake() -> Request {
+    Request::Handshake(Handshake { version: 1 })
+}
 
 /// Sends bytes and returns all that comes back until the agent closes.
 async fn talk(rpc: SocketAddr, bytes: &[u8]) -> Vec<u8> {
@@ -16,14 +28,14 @@ async fn talk(rpc: SocketAddr, bytes: &[u8]) -> Vec<u8> {
     // The agent may close before it has all: then writing fails, and reading may too.
     let _ = socket.write_all(bytes).await;
     let mut answer = Vec::new();
-    let _ = tokio::time::timeout(Duration::from_secs(60), socket.read_to_end(&mut answer)).await.unwrap();
+    let _ = tokio::time::timeout(TIMEOUT, socket.read_to_end(&mut answer)).await.unwrap();
     answer
 }
 
 #[tokio::test]
 async fn a_client_that_claims_too_much_is_cut_off_at_once() {
-    let alpha = agent(&Spec::new("alpha", &[])).await;
-    let rpc = alpha.server().local_addr();
+    let alpha = Agent::named("alpha").without("-http-addr").start_in_process().await;
+    let rpc = alpha.rpc();
     // A text of 4 GiB, an array of as many, nesting without end.
     for start in [&b"\x81\xa7Version\xdb\xff\xff\xff\xff"[..], b"\xdd\xff\xff\xff\xff\x01", &[0x91; 100_000]]
     {
@@ -33,8 +45,12 @@ async fn a_client_that_claims_too_much_is_cut_off_at_once() {
 
 #[tokio::test]
 async fn a_client_that_does_not_shake_hands_is_cut_off() {
-    let alpha = agent(&Spec { json: Some(r#"{"rpc_auth": "s3cret"}"#), ..Spec::new("alpha", &[]) }).await;
-    let rpc = alpha.server().local_addr();
+    let alpha = Agent::named("alpha")
+        .without("-http-addr")
+        .config(&json!({"rpc_auth": "s3cret"}))
+        .start_in_process()
+        .await;
+    let rpc = alpha.rpc();
     let started = std::time::Instant::now();
     // One sends almost nothing, the other does not authenticate.
     let shaken = encoded([handshake()]);
@@ -46,21 +62,19 @@ async fn a_client_that_does_not_shake_hands_is_cut_off() {
 
 #[test]
 fn an_agent_that_left_for_a_client_ends_though_the_client_has_disconnected() {
-    let dir = tempfile::tempdir().unwrap();
-    let agent = start_alpha(dir.path(), &[&format!("-rpc-addr={}", own_addr())]);
-    let rpc: SocketAddr = agent.shown("RPC addr");
+    let mut agent = Agent::named("alpha").without("-http-addr").start();
     // Closed with an answer unread, the connection is reset.
-    let mut socket = std::net::TcpStream::connect(rpc).unwrap();
+    let mut socket = std::net::TcpStream::connect(agent.rpc()).unwrap();
     std::io::Write::write_all(&mut socket, &encoded([handshake(), Request::Leave])).unwrap();
     socket.peek(&mut [0]).unwrap();
     drop(socket);
-    assert_eq!(agent.end().0, Some(0));
+    agent.end().succeeds();
 }
 
 #[tokio::test]
 async fn an_unread_stream_loses_events_and_blocks_no_others() {
-    let alpha = agent(&Spec::new("alpha", &[])).await;
-    let rpc = alpha.server().local_addr();
+    let alpha = Agent::named("alpha").without("-http-addr").start_in_process().await;
+    let rpc = alpha.rpc();
     let mut warnings = alpha.control().log().subscribe(tidings::log::Level::Warn, "test".into());
     let mut slow = TcpStream::connect(rpc).await.unwrap();
     let stream = Request::Stream(Stream { event_type: "user".into() });
@@ -89,8 +103,8 @@ async fn an_unread_stream_loses_events_and_blocks_no_others() {
 
 #[tokio::test]
 async fn requests_before_the_end_of_input_are_all_answered() {
-    let alpha = agent(&Spec::new("alpha", &[])).await;
-    let mut socket = TcpStream::connect(alpha.server().local_addr()).await.unwrap();
+    let alpha = Agent::named("alpha").without("-http-addr").start_in_process().await;
+    let mut socket = TcpStream::connect(alpha.rpc()).await.unwrap();
     let events = (0..100).map(|n| {
         Request::Event(Event { coalesce: false, name: format!("e{n}"), payload: vec![b'x'; 10].into() })
     });
@@ -99,4 +113,30 @@ async fn requests_before_the_end_of_input_are_all_answered() {
     let mut answers = Vec::new();
     socket.read_to_end(&mut answers).await.unwrap();
     assert_eq!(answers.len(), 101 * 13, "each answer is a header of 13 bytes");
+}
+
+#[tokio::test]
+async fn idle_clients_block_no_others() {
+    needs!(PRLIMIT);
+    let agent = Agent::named("alpha").without("-http-addr").start();
+    let rpc = agent.rpc();
+    // It may open so few files that 200 clients are too many.
+    Command::new("prlimit").line(&format!("--pid={} --nofile=256", agent.process().id())).succeeds();
+    let client = async |requests: Vec<Request>| {
+        let mut socket = TcpStream::connect(rpc).await.unwrap();
+        socket.write_all(&encoded(requests.clone())).await.unwrap();
+        socket.read_exact(&mut vec![0; 13 * requests.len()]).await.unwrap();
+        socket
+    };
+    let stream = Request::Stream(Stream { event_type: "user".into() });
+    let mut waiting = client(vec![handshake(), stream]).await;
+    let mut idle = Vec::new();
+    for nth in 0..200 {
+        // Every other one does not even shake hands.
+        idle.push(client(if nth % 2 == 0 { vec![handshake()] } else { vec![] }).await);
+    }
+    assert_eq!(idle[0].read(&mut [0]).await.unwrap(), 0, "the longest idle connection is closed");
+    let event = Event { coalesce: false, name: "e".into(), payload: vec![].into() };
+    client(vec![handshake(), Request::Event(event)]).await;
+    waiting.read_exact(&mut [0; 13]).await.unwrap();
 }
