@@ -2,15 +2,15 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::{Value, json};
-use tidings::start::Agent;
 use tidings_core::QueryParams;
 use tidings_tokio::QueryItem;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, UnixListener};
 use tokio::time::timeout;
 
-use super::{TIMEOUT, handler};
-use crate::support::{Spec, agent};
+use super::{alpha_with, handler};
+use crate::kit::InProcessAgent;
+use crate::kit::wait::TIMEOUT;
 
 /// What the event `deploy` with this payload is sent as.
 fn deploy(payload: &[u8]) -> Value {
@@ -26,7 +26,7 @@ fn deploy(payload: &[u8]) -> Value {
     })
 }
 
-async fn first_answer(agent: &Agent, name: &str, payload: &'static str) -> String {
+async fn first_answer(agent: &InProcessAgent, name: &str, payload: &'static str) -> String {
     let params = QueryParams {
         name: name.into(),
         payload: payload.into(),
@@ -68,7 +68,7 @@ async fn a_web_server_takes_events_and_answers_queries() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap();
     let hook = handler("user,query", &format!("http://me:secret@{addr}/hook?a=b"));
-    let alpha = agent(&Spec::new("alpha", &["-tag=role=web", "-tag=my-tag=a\tb", &hook])).await;
+    let alpha = alpha_with(["-tag=role=web", "-tag=my-tag=a\tb", &hook]).start_in_process().await;
     let payload = b"\xff\0";
     alpha.control().user_event("deploy".into(), payload[..].into(), false).await.unwrap();
     let mut stream = BufReader::new(timeout(TIMEOUT, listener.accept()).await.unwrap().unwrap().0);
@@ -89,7 +89,7 @@ async fn who_listens_at_a_socket_takes_events_and_answers_queries() {
     let path = dir.path().join("events");
     let listener = UnixListener::bind(&path).unwrap();
     let hook = handler("user,query", &format!("unix:{}", path.display()));
-    let alpha = agent(&Spec::new("alpha", &["-tag=role=web", "-tag=my-tag=a\tb", &hook])).await;
+    let alpha = alpha_with(["-tag=role=web", "-tag=my-tag=a\tb", &hook]).start_in_process().await;
     alpha.control().user_event("deploy".into(), "v1\n".into(), false).await.unwrap();
     let mut stream = BufReader::new(timeout(TIMEOUT, listener.accept()).await.unwrap().unwrap().0);
     let mut line = String::new();

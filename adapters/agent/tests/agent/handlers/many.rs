@@ -8,6 +8,7 @@ use tidings_core::{Config, Event, LamportTime, UserEvent};
 use tidings_tokio::{Handle, Options, spawn};
 
 use super::file_that;
+use crate::kit::wait::until_async;
 
 /// Handlers without an agent.
 struct Queues {
@@ -59,9 +60,7 @@ async fn of_ten_thousand_events_at_once_the_newest_are_taken_in_their_order() {
         queues.warnings()[0],
         format!("Queue for handler '{script}' is full (20 events), dropping the oldest event")
     );
-    while queues.warnings().len() < 2 {
-        tokio::task::yield_now().await;
-    }
+    until_async("the handler has caught up", async || queues.warnings().len() >= 2).await;
     assert_eq!(queues.warnings()[1], format!("Handler '{script}' caught up; events dropped: 9979"));
 }
 

@@ -10,15 +10,17 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tidings::start::Agent;
+use serde_json::json;
 use tidings_core::{KeyCommand, QueryParams};
-use tidings_test_support::wait::poll_async;
 use tidings_tokio::QueryItem;
 
-use crate::support::{Spec, agent, cluster};
+use crate::kit::wait::{TIMEOUT, poll_async, until_async};
+use crate::kit::{Agent, AgentBuilder, Cluster, InProcessAgent};
 
-/// The longest anything is awaited.
-const TIMEOUT: Duration = Duration::from_secs(60);
+/// The agent `alpha`, without HTTP and with these flags.
+fn alpha_with(flags: impl IntoIterator<Item: AsRef<str>>) -> AgentBuilder {
+    Agent::named("alpha").without("-http-addr").args(flags)
+}
 
 /// Waits until a file meets the condition, and returns its text.
 async fn file_that(path: &Path, condition: impl Fn(&str) -> bool) -> String {
@@ -33,7 +35,7 @@ async fn file_that(path: &Path, condition: impl Fn(&str) -> bool) -> String {
 }
 
 /// Sends a query with a time-out of 3 s; returns acks and responses.
-async fn run_query(agent: &Agent, name: &str) -> (usize, Vec<Bytes>) {
+async fn run_query(agent: &InProcessAgent, name: &str) -> (usize, Vec<Bytes>) {
     let params = QueryParams {
         name: name.into(),
         ack: true,
@@ -58,18 +60,15 @@ fn handler(filter: &str, script: &str) -> String {
 
 #[tokio::test]
 async fn only_a_script_that_succeeds_with_little_output_answers_a_query() {
-    let spec = Spec::new(
-        "alpha",
-        &[
-            &handler("query:greet", "echo hello"),
-            &handler("query:fail", "echo no; exit 3"),
-            &handler("query:silent", "true"),
-            &handler("query:big", "head -c 70000 /dev/zero | tr '\\0' x"),
-            &handler("query:twice", "echo first"),
-            &handler("query:twice", "echo second"),
-        ],
-    );
-    let alpha = agent(&spec).await;
+    let flags = [
+        handler("query:greet", "echo hello"),
+        handler("query:fail", "echo no; exit 3"),
+        handler("query:silent", "true"),
+        handler("query:big", "head -c 70000 /dev/zero | tr '\\0' x"),
+        handler("query:twice", "echo first"),
+        handler("query:twice", "echo second"),
+    ];
+    let alpha = alpha_with(flags).start_in_process().await;
     // Side by side, as each takes all of its time.
     let (greet, twice, fail, silent, big, unknown) = tokio::join!(
         run_query(&alpha, "greet"),
@@ -90,7 +89,7 @@ async fn scripts_get_environment_and_input_as_documented() {
     let dump = dir.path().join("dump");
     let script = format!("{{ env | grep ^SERF_ | sort; cat; echo end; }} >> {}", dump.display());
     let flags = ["-tag=role=web", "-tag=my-tag=a\tb", &handler("member-join,user", &script)];
-    let alpha = agent(&Spec::new("alpha", &flags)).await;
+    let alpha = alpha_with(flags).start_in_process().await;
     let text = file_that(&dump, |text| text.ends_with("end\n")).await;
     let expected = "SERF_EVENT=member-join\nSERF_SELF_NAME=alpha\nSERF_SELF_ROLE=web\nSERF_TAG_MY_TAG=a\tb\n\
                     SERF_TAG_ROLE=web\nalpha\t127.0.0.1\tweb\tmy-tag=a\\tb,role=web\nend\n";
@@ -108,7 +107,7 @@ async fn events_that_allow_it_are_folded_and_others_overtake_them() {
     let dir = tempfile::tempdir().unwrap();
     let log = dir.path().join("log");
     let script = format!("echo \"$SERF_USER_EVENT $SERF_USER_LTIME $(cat)\" >> {}", log.display());
-    let alpha = agent(&Spec::new("alpha", &[&handler("user", &script)])).await;
+    let alpha = alpha_with([handler("user", &script)]).start_in_process().await;
     for n in 0..5 {
         alpha.control().user_event("burst".into(), format!("c{n}").into(), true).await.unwrap();
     }
@@ -126,19 +125,19 @@ async fn a_hanging_script_holds_up_neither_other_scripts_nor_the_node() {
     let hang =
         format!("while [ ! -e {} ]; do sleep 0.02; done; cat >> {}", release.display(), done.display());
     let flags = [handler("user:hang", &hang), handler("user:after", &format!("cat >> {}", done.display()))];
-    let pair = cluster(&[Spec::new("alpha", &[&flags[0], &flags[1]]), Spec::new("beta", &[])]).await;
-    let control = pair.agents[0].control();
+    let pair =
+        Cluster::of([alpha_with(flags), Agent::named("beta").without("-http-addr")]).start_in_process().await;
+    let control = pair[0].control();
     for (name, payload) in [("hang", "1"), ("hang", "2"), ("after", "3")] {
         control.user_event(name.into(), payload.into(), false).await.unwrap();
     }
     file_that(&done, |text| text == "3\n").await;
-    assert_eq!(run_query(&pair.agents[1], "ping").await.0, 2, "both members answer meanwhile");
+    assert_eq!(run_query(&pair[1], "ping").await.0, 2, "both members answer meanwhile");
     let is_logged = || {
         let lines = control.log().subscribe(tidings::log::Level::Warn, "test".into()).backlog;
         lines.iter().any(|line| line.text.ends_with("slow, execution exceeding 1s"))
     };
-    poll_async(async || if is_logged() { Ok(()) } else { Err("it is not reported as slow".to_owned()) })
-        .await;
+    until_async("the script is reported as slow", async || is_logged()).await;
     std::fs::write(&release, "").unwrap();
     file_that(&done, |text| text == "3\n1\n2\n").await;
 }
@@ -154,7 +153,7 @@ async fn the_first_script_that_has_an_answer_gives_it() {
         handler("query:who", &first),
         handler("query:who", &format!("echo second; touch {}", second.display())),
     ];
-    let alpha = agent(&Spec::new("alpha", &[&flags[0], &flags[1], &flags[2]])).await;
+    let alpha = alpha_with(flags).start_in_process().await;
     let params = QueryParams { name: "who".into(), timeout: 4 * TIMEOUT, ..QueryParams::default() };
     let mut query = alpha.control().query(params).await.unwrap();
     let answer = tokio::time::timeout(TIMEOUT, query.next()).await.unwrap();
@@ -167,8 +166,7 @@ async fn changed_tags_are_written_and_come_back() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("tags.json");
     let flag = format!("-tags-file={}", path.display());
-    let spec = Spec::new("alpha", &[&flag]);
-    let alpha = agent(&spec).await;
+    let alpha = alpha_with([&flag]).start_in_process().await;
     let set = [("a".to_owned(), "1".to_owned()), ("b".to_owned(), "2".to_owned())];
     alpha.control().update_tags(&[], set.into()).await.unwrap();
     let text = std::fs::read_to_string(&path).unwrap();
@@ -190,7 +188,7 @@ async fn changed_tags_are_written_and_come_back() {
     assert_eq!(std::fs::read_to_string(&path).unwrap(), text, "refused tags are not written");
     alpha.shutdown(false).await;
 
-    let again = agent(&spec).await;
+    let again = alpha_with([&flag]).start_in_process().await;
     let view = again.control().node().view();
     let tags = view.get("alpha").unwrap().tags();
     assert_eq!(tags.iter().collect::<Vec<_>>(), [("a", "1"), ("b", "2")]);
@@ -203,8 +201,8 @@ async fn changed_keys_are_written_before_the_change_is_confirmed() {
     std::fs::write(&path, "[\"QUFBQUFBQUFBQUFBQUFBQUFBQUFBQUFBQUFBQUFBQUE=\"]").unwrap();
     let flag = format!("-keyring-file={}", path.display());
     // With the fast gossip of test agents, a key command would time out after 320 ms. A busy disk can take longer.
-    let json = Some(r#"{"timings": {"queries": {"timeout_mult": 1000}}}"#);
-    let alpha = agent(&Spec { json, ..Spec::new("alpha", &[&flag]) }).await;
+    let config = json!({"timings": {"queries": {"timeout_mult": 1000}}});
+    let alpha = alpha_with([flag]).config(&config).start_in_process().await;
     let control = alpha.control();
     let new = || Bytes::from(vec![b'B'; 32]);
     for command in
