@@ -2,14 +2,15 @@
 
 use std::io::Read as _;
 
-use serde_json::{Value, json};
+use serde_json::json;
 use tidings_agent_acl::files::id;
 use tidings_agent_acl::model::{Kind, NEVER};
-use tidings_test_support::wait::until;
 
 use super::matrix::{FLAGS, ROUTES, Things, check_request, policies, rows};
-use super::{LOOKUP, Node, open, read_answer};
-use crate::support::access::{OPERATOR, config, secret};
+use super::{LOOKUP, connect};
+use crate::kit::access::{OPERATOR, config, secret};
+use crate::kit::wait::{TIMEOUT, until};
+use crate::kit::{Agent, Http as _, Response};
 
 /// Extends [`ROUTES`].
 const API_ROUTES: &str = r#"
@@ -53,18 +54,18 @@ agent | PUT /v1/agent/token/dns {"Token": ""} | agent:write | 200
 agent | PUT /v1/agent/token/agent_recovery {"Token": ""} | agent:write | 200
 "#;
 
-fn start() -> Node {
+fn start() -> Agent {
     let mut config = config::<&str>(&[]);
     config["access"]["api"] = true.into();
-    Node::start("accessbox", &config, &FLAGS)
+    Agent::named("accessbox").config(&config).flags(FLAGS).start()
 }
 
 /// Only an import accepts a secret that is not a UUID. Returns the token's path.
-fn import(node: &Node, name: &str, rules: &str) -> String {
+fn import(node: &Agent, name: &str, rules: &str) -> String {
     let id = id(Kind::Token, name);
-    node.put("/v1/acl/policy", &json!({"Name": name, "Rules": rules}).to_string());
+    node.put("/v1/acl/policy", json!({"Name": name, "Rules": rules})).by(OPERATOR).send().ok();
     let token = json!({"AccessorID": id, "SecretID": secret(name), "Policies": [{"Name": name}], "CreateTime": NEVER});
-    node.put("/v1/acl/import", &json!({"Token": token}).to_string());
+    node.put("/v1/acl/import", json!({"Token": token})).by(OPERATOR).send().ok();
     format!("/v1/acl/token/{id}")
 }
 
@@ -87,7 +88,7 @@ fn every_route_needs_its_permission_from_a_stored_token() {
         ("/v1/acl/token/self", "read", true),
     ] {
         assert_eq!(
-            node.get(&format!("only-acl-{level}"), path).text().contains(&secret("only-acl-read")),
+            node.get(path).by(&format!("only-acl-{level}")).send().text().contains(&secret("only-acl-read")),
             is_shown,
             "{path}"
         );
@@ -102,64 +103,59 @@ async fn revocation_closes_silent_streams() {
         "watcher",
         r#"agent_prefix "" { policy = "read" } event_prefix "" { policy = "read" }"#,
     );
-    let client = node.connect("watcher").await.unwrap();
+    let client = connect(&node, "watcher").await.unwrap();
     let mut events = client.stream("user").await.unwrap();
     let paths = ["/v1/agent/monitor?loglevel=err", "/v1/control/monitor?log_level=err", "/v1/control/stream"];
-    let mut streams = paths.map(|path| open(node.http, "watcher", "GET", path, &[], ""));
-    assert!(streams.iter_mut().all(|it| read_answer(it).status == 200));
-    assert_eq!(node.call(OPERATOR, "DELETE", &path, "").status, 200);
+    let mut streams = paths.map(|path| node.get(path).by("watcher").open());
+    assert!(streams.iter_mut().all(|it| Response::read(it).status == 200));
+    node.delete(&path).by(OPERATOR).send().ok();
     assert!(streams.iter_mut().all(|it| it.read_to_end(&mut Vec::new()).is_ok()));
-    assert!(!matches!(tokio::time::timeout(super::TIMEOUT, events.next()).await.unwrap(), Ok(Some(_))));
-    assert!(node.connect("watcher").await.is_err());
+    assert!(!matches!(tokio::time::timeout(TIMEOUT, events.next()).await.unwrap(), Ok(Some(_))));
+    assert!(connect(&node, "watcher").await.is_err());
 }
 
 #[test]
 fn dns_follows_its_token() {
     let node = start();
     let socket = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
-    socket.set_read_timeout(Some(super::TIMEOUT)).unwrap();
+    socket.set_read_timeout(Some(TIMEOUT)).unwrap();
     let rcode = || {
         let mut response = [0; 512];
         socket
-            .send_to(
-                b"id\0\0\0\x01\0\0\0\0\0\0\x09accessbox\x04node\x06consul\0\0\x01\0\x01",
-                node.process.shown::<std::net::SocketAddr>("DNS addr"),
-            )
+            .send_to(b"id\0\0\0\x01\0\0\0\0\0\0\x09accessbox\x04node\x06consul\0\0\x01\0\x01", node.dns())
             .unwrap();
         socket.recv(&mut response).map(|_| response[3] & 15).unwrap()
     };
     let path = import(&node, "resolver", LOOKUP);
     assert_eq!(rcode(), 5);
-    node.put("/v1/agent/token/dns", &json!({"Token": secret("resolver")}).to_string());
-    assert_eq!((rcode(), node.get("", "/v1/catalog/nodes").json()), (0, json!([])));
-    node.call(OPERATOR, "DELETE", &path, "");
+    node.put("/v1/agent/token/dns", json!({"Token": secret("resolver")})).by(OPERATOR).send().ok();
+    assert_eq!((rcode(), node.get("/v1/catalog/nodes").send().json()), (0, json!([])));
+    node.delete(&path).by(OPERATOR).send();
     until("DNS is refused", || rcode() == 5);
 }
 
 #[test]
 fn commands_manage_tokens() {
-    let (node, operator) = (start(), secret(OPERATOR));
-    let run =
-        |line: &str| node.command(&Vec::from_iter(line.split(' ')), &[("CONSUL_HTTP_TOKEN", &operator)]);
-    let json =
-        |line: &str| serde_json::from_str::<Value>(&run(&format!("acl {line} -format=json")).1).expect(line);
-    std::fs::write(node.dir.path().join("rules.hcl"), "\u{feff}key \"a\" {\r\n  policy = \"write\"\r\n}\r\n")
-        .unwrap();
+    let node = start();
+    let operator = |line: &str| node.command(line).env("CONSUL_HTTP_TOKEN", secret(OPERATOR));
+    let json = |line: &str| operator(&format!("acl {line} -format=json")).run().json();
+    node.write("rules.hcl", "\u{feff}key \"a\" {\r\n  policy = \"write\"\r\n}\r\n");
     json("policy create -name=p -rules=@rules.hcl");
     json("role create -name=r -policy-name=p");
     let token = json("token create -role-name=r -expires-ttl=1h");
     let [id, secret] = ["AccessorID", "SecretID"].map(|field| token[field].as_str().unwrap());
-    assert!(run(&format!("token self -token={secret}")).1.contains("key \"a\""));
-    assert!(run("token list").1.contains("role:r") && !json("token list").to_string().contains(secret));
+    operator(&format!("token self -token={secret}")).run().stdout_has("key \"a\"");
+    operator("token list").run().stdout_has("role:r");
+    assert!(!json("token list").to_string().contains(secret));
     for (update, status) in [
         ("-accessor-id=ID -description=d", 0),
         ("-id=ID -append-service-identity=web", 0),
         ("-id=ID -service-identity=web", 1),
     ] {
         json(&format!("token update {}", update.replace("ID", &id[..8])));
-        assert_eq!(run(&format!("kv put -token={secret} a b")).0, status, "{update}");
+        assert_eq!(operator(&format!("kv put -token={secret} a b")).run().code(), status, "{update}");
     }
-    let delete = format!("acl token delete -id={id}");
-    assert_eq!(run(&delete).1, format!("Token \"{id}\" deleted successfully\n"));
-    assert!(matches!(run(&delete), (1, _, error) if error.contains("Token not found")));
+    let delete = operator(&format!("acl token delete -id={id}"));
+    assert_eq!(delete.run().stdout, format!("Token \"{id}\" deleted successfully\n"));
+    delete.fails_with(1).stderr_has("Token not found");
 }

@@ -1,54 +1,50 @@
 //! What current Consul clients expect of ACLs, and the mistakes that operators make with rules and secrets.
 
-use std::io::Write as _;
 use std::net::SocketAddr;
-use std::process::{Command, Stdio};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::json;
-use tidings_test_support::wait::until;
 
-use super::{LOOKUP, NO_TOKEN, Node, assert_refused, open, read_answer};
-use crate::support::access::{OPERATOR, config, hash, secret};
-use crate::support::start_alpha;
-use crate::support::web::Response;
+use super::{DEV, LOOKUP, NO_TOKEN, assert_refused, reload};
+use crate::kit::access::{OPERATOR, config, hash, secret};
+use crate::kit::wait::until;
+use crate::kit::{Agent, Http as _, Response, tidings};
 
-const DEV: &[&str] = &["-dev", "-dns-addr=127.0.0.1:0"];
 const PUBLIC: &str = r#"key_prefix "public/" { policy = "read" }"#;
 
 #[test]
 fn the_secret_anonymous_means_no_token() {
-    let node = Node::start("alpha", &config(&[("anonymous", PUBLIC)]), DEV);
-    node.put("/v1/kv/public/a", "1");
-    assert_eq!(node.get(NO_TOKEN, "/v1/kv/public/a?raw&token=anonymous").text(), "1");
+    let node = Agent::named("alpha").config(&config(&[("anonymous", PUBLIC)])).flags(DEV).start();
+    node.put("/v1/kv/public/a", "1").by(OPERATOR).send().ok();
+    assert_eq!(node.get("/v1/kv/public/a?raw&token=anonymous").send().text(), "1");
     for header in [("X-Consul-Token", "anonymous"), ("Authorization", "Bearer anonymous")] {
-        let response = read_answer(&mut open(node.http, NO_TOKEN, "GET", "/v1/kv/public/a", &[header], ""));
+        let response = node.get("/v1/kv/public/a").headers(&[header]).send();
         assert_eq!(response.status, 200, "{header:?}");
     }
     // The parameter takes precedence over the header.
-    assert_refused(&node.get(OPERATOR, "/v1/kv/secret?token=anonymous"), "no token provided");
+    assert_refused(&node.get("/v1/kv/secret?token=anonymous").by(OPERATOR).send(), "no token provided");
 }
 
 #[test]
 fn hidden_keys_look_like_missing_ones() {
-    let node = Node::start("alpha", &config(&[("reader", PUBLIC)]), DEV);
-    node.put("/v1/kv/secret/a", "1");
+    let node = Agent::named("alpha").config(&config(&[("reader", PUBLIC)])).flags(DEV).start();
+    node.put("/v1/kv/secret/a", "1").by(OPERATOR).send().ok();
     for token in ["reader", NO_TOKEN] {
-        let response = node.get(token, "/v1/kv/secret/?keys");
+        let response = node.get("/v1/kv/secret/?keys").by(token).send();
         assert_eq!((response.status, &*response.text()), (404, ""));
         assert_eq!(response.headers["x-tidings-hidden"], "key=all");
-        assert_eq!(node.get(token, "/v1/kv/?keys").json(), json!([]));
+        assert_eq!(node.get("/v1/kv/?keys").by(token).send().json(), json!([]));
     }
     let steps =
         ["secret/a", "secret/b", "public/c"].map(|key| json!({"KV": {"Verb": "get-or-empty", "Key": key}}));
-    let results = &node.call("reader", "PUT", "/v1/txn", &json!(steps).to_string()).json()["Results"];
+    let results = &node.put("/v1/txn", json!(steps)).by("reader").send().json()["Results"];
     assert_eq!((results.as_array().unwrap().len(), &results[0]["KV"]["Key"]), (1, &json!("public/c")));
 }
 
 #[test]
 fn every_acl_body_field_takes_effect_or_is_rejected() {
-    let node = Node::start("alpha", &config(&[("reader", PUBLIC)]), DEV);
+    let node = Agent::named("alpha").config(&config(&[("reader", PUBLIC)])).flags(DEV).start();
     for (field, value, status, expected) in [
         ("Segment", "public/b", 200, r#""Allow":true"#),
         ("Segment", "secret", 200, r#""Allow":false"#),
@@ -62,7 +58,7 @@ fn every_acl_body_field_takes_effect_or_is_rejected() {
     ] {
         let mut body = json!([{"Resource": "key", "Segment": "public/a", "Access": "read"}]);
         body[0][field] = value.into();
-        let response = node.call("reader", "POST", "/v1/internal/acl/authorize", &body.to_string());
+        let response = node.post("/v1/internal/acl/authorize", &body).by("reader").send();
         let text = response.text().replace(' ', "");
         assert!(response.status == status && text.contains(expected), "{body}: {text}");
     }
@@ -80,16 +76,20 @@ fn every_acl_body_field_takes_effect_or_is_rejected() {
         ("POST", "oidc/callback", 501),
         ("POST", "logout", 501),
     ] {
-        assert_eq!(node.call(OPERATOR, method, &format!("/v1/acl/{path}"), "{}").status, status, "{path}");
+        assert_eq!(
+            node.request(method, &format!("/v1/acl/{path}")).body("{}").by(OPERATOR).send().status,
+            status,
+            "{path}"
+        );
     }
 }
 
 #[test]
 fn a_login_is_rejected_with_the_alternatives() {
-    let node = Node::start("alpha", &json!({}), &[]);
+    let node = Agent::named("alpha").config(&json!({})).start();
     let check = |token, status, start: &str| {
         let body = r#"{"AuthMethod": "nomad-workloads", "BearerToken": "a.b.c"}"#;
-        let response = node.call(token, "POST", "/v1/acl/login", body);
+        let response = node.post("/v1/acl/login", body).by(token).send();
         let text = response.text();
         assert!(response.status == status && text.starts_with(start), "{} {text}", response.status);
         for words in ["auth methods or workload identities", "static token", "CONSUL_HTTP_TOKEN"] {
@@ -97,7 +97,7 @@ fn a_login_is_rejected_with_the_alternatives() {
         }
     };
     check(NO_TOKEN, 401, "ACL support disabled");
-    assert_eq!(node.reload(&config::<&str>(&[])).status, 200);
+    reload(&node, &config::<&str>(&[])).ok();
     check(NO_TOKEN, 403, "Permission denied");
     check(OPERATOR, 501, "Tidings");
 }
@@ -106,23 +106,22 @@ fn a_login_is_rejected_with_the_alternatives() {
 fn a_deny_rule_with_a_wildcard_is_reported_at_check_and_reload() {
     let warning =
         r#"Warning: policy "ci": the rule key_prefix "secret/*" { policy = "deny" } probably does not"#;
-    let node = Node::start("alpha", &config::<&str>(&[]), &[]);
-    assert_eq!(node.reload(&config(&[("ci", r#"key_prefix "secret/*" { policy = "deny" }"#)])).status, 200);
-    node.process.wait_for(warning, 1);
-    let (status, printed) =
-        start_alpha(node.dir.path(), &["-check-config", "-config-file=config.json"]).end();
-    assert!(status == Some(0) && printed.contains(warning), "{printed}");
+    let node = Agent::named("alpha").config(&config::<&str>(&[])).start();
+    reload(&node, &config(&[("ci", r#"key_prefix "secret/*" { policy = "deny" }"#)])).ok();
+    node.wait_for(warning, 1);
+    let checker = Agent::named("alpha").without("-http-addr").dir(node.dir()).separate_stderr();
+    checker.flags("-check-config -config-file=config.json").spawn().end().succeeds().stdout_has(warning);
 }
 
 #[test]
 fn token_may_agrees_with_kv_get() {
     let rules = r#"key_prefix "" { policy = "read" } key_prefix "secret/" { policy = "deny" }"#;
-    let node = Node::start("alpha", &config(&[("ci", rules)]), DEV);
+    let node = Agent::named("alpha").config(&config(&[("ci", rules)])).flags(DEV).start();
     let steps = ["secret/a", "/secret/a"].map(|key| json!({"KV": {"Verb": "set", "Key": key}}));
-    node.put("/v1/txn", &json!(steps).to_string());
-    let succeeds = |words: &[&str]| node.command(words, &[("TIDINGS_HTTP_TOKEN", &secret("ci"))]).0 == 0;
+    node.put("/v1/txn", json!(steps)).by(OPERATOR).send().ok();
     for (key, expected) in [("secret/a", false), ("/secret/a", false), ("//secret/a", true)] {
-        let found = [succeeds(&["kv", "get", key]), succeeds(&["token", "may", "key:read", key])];
+        let found = ["kv get", "token may key:read"]
+            .map(|line| node.command(line).arg(key).by("ci").run().is_success());
         assert_eq!(found, [expected; 2], "{key}");
     }
 }
@@ -138,27 +137,22 @@ fn token_create_rejects_text_around_a_secret() {
         ("SecretID:   @", 1, "starts with a label".to_owned()),
         ("'@", 0, "hash".to_owned()),
     ] {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_tidings"));
-        command.args(["token", "create", "-stdin", "ci"]);
-        let mut child =
-            command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-        child.stdin.take().unwrap().write_all(input.replace('@', &secret("ci")).as_bytes()).unwrap();
-        let output = child.wait_with_output().unwrap();
-        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-        assert_eq!(output.status.code(), Some(status), "{input}: {text}");
+        let command = tidings("token create -stdin ci").stdin(input.replace('@', &secret("ci")));
+        let text = command.run().exits_with(status).text();
         assert!(text.contains(&expected) && !text.contains(&secret("ci")), "{input}: {text}");
     }
 }
 
-fn register_app(node: &Node, token: &str, addr: &str, providers: &[&str]) -> Response {
-    let app = json!({"addr": addr, "providers": providers, "consumers": ["web"]}).to_string();
-    read_answer(&mut open(node.process.shown("Rest addr"), token, "PUT", "/msd/register", &[], &app))
+fn register_app(node: &Agent, token: &str, addr: &str, providers: &[&str]) -> Response {
+    let rest: SocketAddr = node.process().shown("Rest addr");
+    rest.put("/msd/register", json!({"addr": addr, "providers": providers, "consumers": ["web"]}))
+        .by(token)
+        .send()
 }
 
-fn is_live(node: &Node, addr: &str) -> bool {
-    let path = format!("/msd/refresh/{}", STANDARD.encode(addr));
-    read_answer(&mut open(node.process.shown("Rest addr"), OPERATOR, "GET", &path, &[], "")).json()["isLive"]
-        == true
+fn is_live(node: &Agent, addr: &str) -> bool {
+    let rest: SocketAddr = node.process().shown("Rest addr");
+    rest.get(&format!("/msd/refresh/{}", STANDARD.encode(addr))).by(OPERATOR).send().json()["isLive"] == true
 }
 
 #[test]
@@ -168,7 +162,7 @@ fn an_app_that_only_consumes_cannot_replace_another_clients_app() {
         ("reader", LOOKUP),
         ("web", r#"service "web" { policy = "write" }"#),
     ]);
-    let alpha = Node::start("alpha", &rules, &["-rest-addr=127.0.0.1:0"]);
+    let alpha = Agent::named("alpha").config(&rules).flags("-rest-addr=127.0.0.1:0").start();
     for _ in 0..2 {
         assert_eq!(register_app(&alpha, "reader", "app-1", &[]).status, 201);
         assert_eq!(register_app(&alpha, NO_TOKEN, "app-2", &[]).status, 201);
@@ -179,9 +173,9 @@ fn an_app_that_only_consumes_cannot_replace_another_clients_app() {
     assert_eq!(register_app(&alpha, "web", "app-2", &["web"]).status, 201);
     assert_refused(&register_app(&alpha, NO_TOKEN, "app-2", &[]), "Permission denied");
 
-    let seed = format!("-join={}", alpha.process.shown::<SocketAddr>("Bind addr"));
-    let beta = Node::start("beta", &rules, &["-rest-addr=127.0.0.1:0", &seed]);
-    until("beta has joined", || beta.get(OPERATOR, "/v1/catalog/services").text().contains("web"));
+    let seed = format!("-join={}", alpha.gossip());
+    let beta = Agent::named("beta").config(&rules).flags("-rest-addr=127.0.0.1:0").arg(&seed).start();
+    beta.get("/v1/catalog/services").by(OPERATOR).until(|it| it.text().contains("web"));
     // Registering at another agent removes the app here only if that agent announces it.
     assert_eq!(register_app(&beta, NO_TOKEN, "app-1", &[]).status, 201);
     assert_eq!(register_app(&beta, "web", "app-2", &["web"]).status, 201);
@@ -191,15 +185,14 @@ fn an_app_that_only_consumes_cannot_replace_another_clients_app() {
 
 #[test]
 fn anonymous_apps_do_not_use_up_the_room_of_others() {
-    let node = Node::start(
-        "alpha",
-        &config(&[("anonymous", LOOKUP), ("reader", LOOKUP)]),
-        &["-rest-addr=127.0.0.1:0"],
-    );
-    let rest: SocketAddr = node.process.shown("Rest addr");
+    let node = Agent::named("alpha")
+        .config(&config(&[("anonymous", LOOKUP), ("reader", LOOKUP)]))
+        .flags("-rest-addr=127.0.0.1:0")
+        .start();
+    let rest: SocketAddr = node.process().shown("Rest addr");
     for n in 0..1024 {
-        let app = json!({ "addr": format!("app-{n}") }).to_string();
-        assert_eq!(read_answer(&mut open(rest, NO_TOKEN, "PUT", "/msd/register", &[], &app)).status, 201);
+        let app = json!({ "addr": format!("app-{n}") });
+        rest.put("/msd/register", &app).send().has_status(201);
     }
     let rejected = register_app(&node, NO_TOKEN, "one-more", &[]);
     assert!(rejected.status == 503 && rejected.text().contains("limit of 1024 apps"), "{}", rejected.text());

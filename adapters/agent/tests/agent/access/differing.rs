@@ -1,73 +1,70 @@
 //! Agents whose ACLs differ.
 
-use std::net::SocketAddr;
-
 use serde_json::{Value, json};
-use tidings_test_support::wait::until;
 
 use super::cluster::{STORE, join};
-use super::{NO_TOKEN, Node};
-use crate::support::access::{OPERATOR, config, hash, secret};
-use crate::support::{Spec, agent};
+use super::{NO_TOKEN, register, reload};
+use crate::kit::access::{OPERATOR, config, hash};
+use crate::kit::wait::{poll_async, until};
+use crate::kit::{Agent, Http as _};
 
 const APP: &str = r#"key_prefix "app/" { policy = "write" }"#;
 const READ_APP: &str = r#"key_prefix "app/" { policy = "read" }"#;
 
-/// Runs `tidings token WORDS...` with the token `ci`.
-fn token(node: &Node, words: &[&str]) -> (i32, String, String) {
-    node.command(&[&["token"], words].concat(), &[("TIDINGS_HTTP_TOKEN", &secret("ci"))])
-}
-
 #[track_caller]
-fn assert_warns(node: &Node, words: &[&str], status: i32, expected: &str) {
-    let (found, _, errors) = token(node, words);
+fn assert_warns(node: &Agent, line: &str, status: i32, expected: &str) {
     let expected = format!("the store host \"alpha\" gives a different answer than this agent: {expected}");
-    assert!(found == status && errors.contains(&expected), "{found} {errors}");
+    node.command(line).by("ci").run().exits_with(status).stderr_has(&expected);
 }
 
 #[test]
 fn token_commands_warn_when_the_store_host_decides_differently() {
-    let (full, may) = (config(&[("ci", APP)]), ["may", "key:write", "app/db"]);
-    let store = Node::start("alpha", &full, STORE);
+    let (full, may) = (config(&[("ci", APP)]), "token may key:write app/db");
+    let store = Agent::named("alpha").config(&full).flags(STORE).start();
     let (beta, forgotten) = (join("beta", &full, &store), join("gamma", &json!({}), &store));
     for node in [&store, &beta] {
-        until("no warning", || [&["self"][..], &may].iter().all(|words| token(node, words).2.is_empty()));
+        until("no warning", || {
+            ["token self", may].iter().all(|line| node.command(line).by("ci").run().stderr.is_empty())
+        });
     }
-    until("the announcement", || forgotten.get("ci", "/v1/acl/token/self?store-host").status == 200);
-    assert_warns(&forgotten, &["self"], 1, "it accepts this token as \"ci\"");
-    assert_warns(&forgotten, &may, 1, "it allows this");
+    forgotten.get("/v1/acl/token/self?store-host").by("ci").until(|it| it.status == 200);
+    assert_warns(&forgotten, "token self", 1, "it accepts this token as \"ci\"");
+    assert_warns(&forgotten, may, 1, "it allows this");
 
-    assert_eq!(beta.reload(&config::<&str>(&[])).status, 200);
-    assert_eq!(beta.call("ci", "PUT", "/v1/kv/app/db", "1").status, 200);
+    reload(&beta, &config::<&str>(&[])).ok();
+    beta.put("/v1/kv/app/db", "1").by("ci").send().ok();
     assert_warns(
         &beta,
-        &["self"],
+        "token self",
         1,
         &format!("it accepts this token as \"ci\" (expires: never; rules: {APP})"),
     );
-    assert_warns(&beta, &may, 1, "it allows this");
+    assert_warns(&beta, may, 1, "it allows this");
 
-    assert_eq!((beta.reload(&full).status, store.reload(&config(&[("ci", READ_APP)])).status), (200, 200));
-    assert_warns(&beta, &["self"], 0, "it accepts this token");
-    assert_warns(&beta, &may, 0, "it denies this");
-    assert_eq!(token(&beta, &["may", "key:read", "app/db"]).2, "");
+    assert_eq!(
+        (reload(&beta, &full).status, reload(&store, &config(&[("ci", READ_APP)])).status),
+        (200, 200)
+    );
+    assert_warns(&beta, "token self", 0, "it accepts this token");
+    assert_warns(&beta, may, 0, "it denies this");
+    beta.command("token may key:read app/db").by("ci").run().without_stderr();
 
-    assert_eq!(store.reload(&config::<&str>(&[])).status, 200);
-    assert_warns(&beta, &["self"], 0, "it does not accept this token");
-    assert_eq!(token(&beta, &["may", "service:read", "web"]).2, "", "the store host does not decide this");
+    reload(&store, &config::<&str>(&[])).ok();
+    assert_warns(&beta, "token self", 0, "it does not accept this token");
+    // The store host does not decide this.
+    beta.command("token may service:read web").by("ci").run().without_stderr();
 
     drop(store);
-    until("the failure", || beta.get("ci", "/v1/acl/token/self?store-host").text() == "it is down");
-    let (status, _, errors) = token(&beta, &may);
-    assert!(
-        status == 0 && errors.contains("cannot verify this result with the store host \"alpha\""),
-        "{errors}"
-    );
+    beta.get("/v1/acl/token/self?store-host").by("ci").until(|it| it.text() == "it is down");
+    beta.command(may)
+        .by("ci")
+        .succeeds()
+        .stderr_has("cannot verify this result with the store host \"alpha\"");
 }
 
 #[test]
 fn a_403_names_the_agent_that_refused() {
-    let store = Node::start("alpha", &config(&[("reader", READ_APP)]), STORE);
+    let store = Agent::named("alpha").config(&config(&[("reader", READ_APP)])).flags(STORE).start();
     let beta = join("beta", &config(&[("ci", APP), ("reader", APP)]), &store);
     for (token, method, path, agent, body) in [
         // Consul's clients compare this body as a whole.
@@ -89,7 +86,7 @@ fn a_403_names_the_agent_that_refused() {
             r#"Permission denied: token "ci" lacks acl:write at agent "beta""#,
         ),
     ] {
-        let answer = beta.call(token, method, path, "");
+        let answer = beta.request(method, path).by(token).send();
         assert_eq!(
             (answer.status, &*answer.text(), &*answer.headers["x-tidings-refused-by"]),
             (403, body, agent)
@@ -99,11 +96,11 @@ fn a_403_names_the_agent_that_refused() {
         ("ci", "ACL not found (403 Forbidden); refused by agent \"alpha\"\n"),
         ("reader", "at agent \"alpha\" (403 Forbidden)\n"),
     ] {
-        let errors = beta.command(&["kv", "put", "app/db", "1"], &[("TIDINGS_HTTP_TOKEN", &secret(token))]).2;
+        let errors = beta.command("kv put app/db 1").by(token).run().stderr;
         assert!(errors.ends_with(end), "{errors}");
     }
-    let simple = Node::start("gamma", &json!({"http_token": "one"}), &[]);
-    assert_eq!(simple.get("other", "/v1/agent/self").headers["x-tidings-refused-by"], "gamma");
+    let simple = Agent::named("gamma").config(&json!({"http_token": "one"})).start();
+    assert_eq!(simple.get("/v1/agent/self").by("other").send().headers["x-tidings-refused-by"], "gamma");
 }
 
 #[tokio::test]
@@ -112,24 +109,16 @@ async fn the_announced_hash_changes_only_with_the_effective_rules() {
     let mut base = config(&[("ci", &*format!("{APP} {event}"))]);
     base["access"]["token"]["ci"]["hash"] = json!([hash("ci"), hash("next")]);
     base["http_token"] = "guessable".into();
-    let node = Node::start("alpha", &base, &["-data-dir=data"]);
-    let member = agent(&Spec::new("member", &["-http-addr=127.0.0.1:0"])).await;
-    member
-        .control()
-        .join(vec![node.process.shown::<SocketAddr>("Bind addr").to_string()], false)
-        .await
-        .unwrap();
+    let node = Agent::named("alpha").config(&base).flags("-data-dir=data").start();
+    let member = Agent::named("member").start_in_process().await;
+    member.join(node.gossip()).await;
     // The hash once it differs from `previous`.
     let next = async |previous: Option<&String>| {
-        let wait = async {
-            loop {
-                match member.control().node().property("alpha", "tidings-access") {
-                    Some(hash) if Some(&hash) != previous => return hash,
-                    _ => tokio::time::sleep(std::time::Duration::from_millis(20)).await,
-                }
-            }
-        };
-        tokio::time::timeout(super::TIMEOUT, wait).await.expect("the hash changes")
+        poll_async(async || match member.control().node().property("alpha", "tidings-access") {
+            Some(hash) if Some(&hash) != previous => Ok(hash),
+            hash => Err(format!("the hash is still {hash:?}")),
+        })
+        .await
     };
     let original = next(None).await;
 
@@ -153,14 +142,14 @@ async fn the_announced_hash_changes_only_with_the_effective_rules() {
     for edit in edits {
         let mut edited = base.clone();
         edit(&mut edited);
-        assert_eq!(node.reload(&edited).status, 200);
+        reload(&node, &edited).ok();
         let changed = next(Some(&original)).await;
-        assert_eq!(node.reload(&same).status, 200);
+        reload(&node, &same).ok();
         assert_eq!(next(Some(&changed)).await, original);
     }
 
     // After a rollback, 0.2.0 would go on announcing a hash that it finds in its log.
-    node.register("web", "web");
-    let log = std::fs::read(node.dir.path().join("data/registrations.log")).unwrap();
+    register(&node, "web", "web");
+    let log = std::fs::read(node.path("data/registrations.log")).unwrap();
     assert!(!String::from_utf8_lossy(&log).contains("tidings-access"));
 }

@@ -1,10 +1,10 @@
 //! Nothing comes from a cache, a filter, a spelling, an index or a request that began earlier.
 
 use serde_json::{Value, json};
-use tidings_test_support::wait::until;
 
-use super::{LOOKUP, NO_TOKEN, Node, assert_refused, open, read_answer};
-use crate::support::access::{OPERATOR, config};
+use super::{DEV, LOOKUP, NO_TOKEN, assert_refused, create_session, register, reload};
+use crate::kit::access::{OPERATOR, config};
+use crate::kit::{Agent, Http as _, Response};
 
 const FILTERED: &str = "x-consul-results-filtered-by-acls";
 const WARNING: &str = "x-tidings-warning";
@@ -17,29 +17,27 @@ const MOST: &str = r#"
     query_prefix "" { policy = "write" }   query "hidden" { policy = "deny" }
     session_prefix "" { policy = "write" }"#;
 
-fn start(tokens: &[(&str, &str)]) -> Node {
-    let node =
-        Node::start("alpha", &config(tokens), &["-dev", "-dns-addr=127.0.0.1:0", "-enable-script-checks"]);
-    node.register("web", "web");
-    node.register("x1", "hidden");
-    node.put(
-        "/v1/catalog/register",
-        r#"{"Node": "Hidden", "Address": "192.0.2.1", "Service": {"Service": "web"}}"#,
-    );
-    node.put("/v1/kv/hidden/key", "1");
-    node.put("/v1/kv/open/key", "1");
+fn start(tokens: &[(&str, &str)]) -> Agent {
+    let node = Agent::named("alpha").config(&config(tokens)).flags(DEV).arg("-enable-script-checks").start();
+    register(&node, "web", "web");
+    register(&node, "x1", "hidden");
+    let external = r#"{"Node": "Hidden", "Address": "192.0.2.1", "Service": {"Service": "web"}}"#;
+    node.put("/v1/catalog/register", external).by(OPERATOR).send().ok();
+    node.put("/v1/kv/hidden/key", "1").by(OPERATOR).send().ok();
+    node.put("/v1/kv/open/key", "1").by(OPERATOR).send().ok();
     node
 }
 
 #[test]
 fn no_list_names_what_is_hidden() {
     let node = start(&[("most", MOST), ("anonymous", MOST)]);
-    node.put("/v1/event/fire/hidden", "");
-    node.put("/v1/agent/check/fail/service:x1", "");
-    node.put(&format!("/v1/kv/hidden/lock?acquire={}", node.session()), "");
-    node.put("/v1/coordinate/update", r#"{"Node": "Hidden", "Coord": {"Vec": [0, 0, 0, 0, 0, 0, 0, 0]}}"#);
-    node.call(OPERATOR, "POST", "/v1/query", r#"{"Name": "hidden", "Service": {"Service": "web"}}"#);
-    until("the event", || node.get(OPERATOR, "/v1/event/list").text().contains("hidden"));
+    node.put("/v1/event/fire/hidden", "").by(OPERATOR).send().ok();
+    node.put("/v1/agent/check/fail/service:x1", "").by(OPERATOR).send().ok();
+    node.put(&format!("/v1/kv/hidden/lock?acquire={}", create_session(&node)), "").by(OPERATOR).send().ok();
+    let coordinate = r#"{"Node": "Hidden", "Coord": {"Vec": [0, 0, 0, 0, 0, 0, 0, 0]}}"#;
+    node.put("/v1/coordinate/update", coordinate).by(OPERATOR).send().ok();
+    node.post("/v1/query", r#"{"Name": "hidden", "Service": {"Service": "web"}}"#).by(OPERATOR).send();
+    node.get("/v1/event/list").by(OPERATOR).until(|it| it.text().contains("hidden"));
     let lists = "agent/services agent/checks agent/overview catalog/nodes catalog/services catalog/services?node-meta=consul-network-segment: \
                  catalog/service/web catalog/service/hidden catalog/service/HIDDEN catalog/service/%68idden \
                  catalog/node/alpha catalog/node/hidden catalog/node-services/alpha catalog/node-services/HIDDEN \
@@ -52,7 +50,7 @@ fn no_list_names_what_is_hidden() {
         for (token, sees, is_marked) in
             [(OPERATOR, true, false), ("most", false, true), (NO_TOKEN, false, false)].repeat(2)
         {
-            let answer = node.get(token, &path);
+            let answer = node.get(&path).by(token).send();
             let text = answer.text().to_lowercase();
             assert_eq!(text.contains("hidden") || text.contains("x1"), sees, "{path} by {token:?}: {text}");
             assert_eq!(answer.headers.contains_key(FILTERED), is_marked, "{path} by {token:?}");
@@ -93,7 +91,11 @@ fn a_hidden_name_is_answered_like_an_absent_one() {
     ] {
         for token in ["some", NO_TOKEN] {
             let [one, other] = names.map(|name| {
-                let answer = node.call(token, method, &path.replace('@', name), &body.replace('@', name));
+                let answer = node
+                    .request(method, &path.replace('@', name))
+                    .body(body.replace('@', name))
+                    .by(token)
+                    .send();
                 let headers =
                     ["x-consul-index", FILTERED, WARNING].map(|name| answer.headers.get(name).cloned());
                 (answer.status, answer.text().replace(name, "@"), headers)
@@ -102,11 +104,11 @@ fn a_hidden_name_is_answered_like_an_absent_one() {
         }
     }
     for path in ["/v1/agent/service/deregister/@", "/v1/agent/check/pass/service:@"] {
-        let text = |id| node.call(NO_TOKEN, "PUT", &path.replace('@', id), "").text().replace(id, "@");
+        let text = |id| node.put(&path.replace('@', id), "").send().text().replace(id, "@");
         assert_eq!(text("x1"), text("x2"));
-        assert!(!node.call("some", "PUT", &path.replace('@', "x1"), "").text().contains("hidden"));
+        assert!(!node.put(&path.replace('@', "x1"), "").by("some").send().text().contains("hidden"));
     }
-    let empty = node.get(NO_TOKEN, "/v1/catalog/services");
+    let empty = node.get("/v1/catalog/services").send();
     assert_eq!(
         empty.headers[WARNING],
         "no token provided, and the anonymous token cannot see any service: listing requires service:read"
@@ -116,7 +118,7 @@ fn a_hidden_name_is_answered_like_an_absent_one() {
 #[test]
 fn no_detour_changes_what_is_denied() {
     let node = start(&[("most", MOST), ("web", r#"service "web" { policy = "write" }"#)]);
-    node.put("/v1/agent/check/register", r#"{"Name": "disk", "TTL": "1h"}"#);
+    node.put("/v1/agent/check/register", r#"{"Name": "disk", "TTL": "1h"}"#).by(OPERATOR).send().ok();
     let (service, check, catalog) =
         ("/v1/agent/service/register", "/v1/agent/check/register", "/v1/catalog/register");
     for (token, path, body) in [
@@ -145,7 +147,7 @@ fn no_detour_changes_what_is_denied() {
         ("web", catalog, json!({"Node": "new", "Address": "192.0.2.9", "Service": {"Service": "web"}})),
         ("web", "/v1/catalog/deregister", json!({"Node": "alpha", "ServiceID": "x1"})),
     ] {
-        let answer = node.call(token, "PUT", path, &body.to_string());
+        let answer = node.put(path, &body).by(token).send();
         assert_eq!(answer.status, 403, "{path} {body}: {}", answer.text());
     }
     for (path, body) in [
@@ -158,26 +160,26 @@ fn no_detour_changes_what_is_denied() {
         ("/v1/control/event", json!(["hidden"])),
         ("/v1/control/event", json!({"name": "rs"})),
     ] {
-        assert_refused(&node.call("most", "POST", path, &body.to_string()), "Permission denied");
+        assert_refused(&node.post(path, &body).by("most").send(), "Permission denied");
     }
-    let with_token = json!({"Token": "x", "Service": {"Service": "web"}}).to_string();
-    assert_eq!(node.call(OPERATOR, "POST", "/v1/query", &with_token).status, 400);
-    assert_refused(&node.call("most", "DELETE", "/v1/kv/h?recurse", ""), "on prefix \"h\"");
-    assert_refused(&node.call("most", "PUT", "/v1/txn?above=4000000000000000", "[]"), "key:write");
+    let with_token = json!({"Token": "x", "Service": {"Service": "web"}});
+    node.post("/v1/query", &with_token).by(OPERATOR).send().has_status(400);
+    assert_refused(&node.delete("/v1/kv/h?recurse").by("most").send(), "on prefix \"h\"");
+    assert_refused(&node.put("/v1/txn?above=4000000000000000", "[]").by("most").send(), "key:write");
     let half = json!([{"KV": {"Verb": "set", "Key": "open/new"}}, {"Service": {"Verb": "set", "Node": "alpha", "Service": {"ID": "x1", "Service": "web"}}}]);
-    assert_eq!(node.call("most", "PUT", "/v1/txn", &half.to_string()).json()["Errors"][0]["OpIndex"], 1);
+    assert_eq!(node.put("/v1/txn", &half).by("most").send().json()["Errors"][0]["OpIndex"], 1);
     let inside = json!([{"KV": {"Verb": "set", "Key": "open/new"}}, {"Node": {"Verb": "set", "Node": {"Node": "n", "Address": "192.0.2.9", "Service": {"Service": "hidden"}}}}]);
-    assert_eq!(node.call("most", "PUT", "/v1/txn", &inside.to_string()).status, 409);
-    assert_eq!(node.get(OPERATOR, "/v1/kv/open/new").status, 404);
-    assert_eq!(node.get(OPERATOR, "/v1/agent/service/x1").json()["Service"], "hidden");
+    node.put("/v1/txn", &inside).by("most").send().has_status(409);
+    node.get("/v1/kv/open/new").by(OPERATOR).send().has_status(404);
+    assert_eq!(node.get("/v1/agent/service/x1").by(OPERATOR).send().json()["Service"], "hidden");
 }
 
 #[test]
 fn hidden_keys_neither_end_a_page_nor_show_in_its_cursor() {
     let node = start(&[("most", MOST)]);
     let value = "v".repeat(500_000);
-    (0..36).for_each(|n| _ = node.put(&format!("/v1/kv/hidden/{n}"), &value));
-    let page = node.get("most", "/v1/kv/?recurse&page=");
+    (0..36).for_each(|n| _ = node.put(&format!("/v1/kv/hidden/{n}"), &value).by(OPERATOR).send().ok());
+    let page = node.get("/v1/kv/?recurse&page=").by("most").send();
     assert_eq!((page.json().as_array().unwrap().len(), &page.json()[0]["Key"]), (1, &json!("open/key")));
     assert!(!page.headers.contains_key("x-tidings-next-page"));
 }
@@ -186,28 +188,27 @@ fn hidden_keys_neither_end_a_page_nor_show_in_its_cursor() {
 fn a_blocking_query_is_authorized_when_it_returns() {
     let node = start(&[("most", MOST), ("lookup", LOOKUP)]);
     let wait = |token, path: &str| {
-        let index = &node.get(token, path).headers["x-consul-index"];
-        open(node.http, token, "GET", &format!("{path}?index={index}"), &[], "")
+        let index = &node.get(path).by(token).send().headers["x-consul-index"];
+        node.get(&format!("{path}?index={index}")).by(token).open()
     };
     let (mut key, mut services) = (wait("most", "/v1/kv/open/key"), wait("lookup", "/v1/catalog/services"));
-    assert_eq!(node.reload(&config(&[("lookup", r#"service "web" { policy = "read" }"#)])).status, 200);
-    node.put("/v1/kv/open/key", "2");
-    node.register("db", "db");
-    assert_refused(&read_answer(&mut key), "ACL not found");
-    assert_eq!(read_answer(&mut services).json(), json!({"web": []}));
+    reload(&node, &config(&[("lookup", r#"service "web" { policy = "read" }"#)])).ok();
+    node.put("/v1/kv/open/key", "2").by(OPERATOR).send().ok();
+    register(&node, "db", "db");
+    assert_refused(&Response::read(&mut key), "ACL not found");
+    assert_eq!(Response::read(&mut services).json(), json!({"web": []}));
 }
 
 #[test]
 fn the_changes_of_the_overview_follow_the_rights() {
     let node = start(&[("most", MOST)]);
-    let index = node.get("most", "/v1/agent/overview").headers["x-consul-index"].clone();
-    node.register("x2", "hidden");
-    node.put("/v1/agent/service/deregister/x1", "");
-    node.put("/v1/catalog/deregister", r#"{"Node": "hidden"}"#);
+    let index = node.get("/v1/agent/overview").by("most").send().headers["x-consul-index"].clone();
+    register(&node, "x2", "hidden");
+    node.put("/v1/agent/service/deregister/x1", "").by(OPERATOR).send().ok();
+    node.put("/v1/catalog/deregister", r#"{"Node": "hidden"}"#).by(OPERATOR).send().ok();
     // For this client the instance is removed.
-    node.register("web", "hidden");
-    until("the removal", || {
-        let answer = node.get("most", &format!("/v1/agent/overview?index={index}&wait=1s"));
+    register(&node, "web", "hidden");
+    node.get(&format!("/v1/agent/overview?index={index}&wait=1s")).by("most").until(|answer| {
         let text = answer.text().to_lowercase();
         assert!(!["hidden", "x1", "x2"].iter().any(|name| text.contains(name)), "{text}");
         answer.json()["Nodes"]["alpha"]["Services"].get("web") == Some(&Value::Null)

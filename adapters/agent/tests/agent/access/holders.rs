@@ -2,20 +2,21 @@
 
 use chrono::{DateTime, SubsecRound as _, Utc};
 use serde_json::{Value, json};
-use tidings_test_support::wait::until;
 
+use super::NO_TOKEN;
 use super::cluster::{STORE, join};
-use super::{NO_TOKEN, Node};
-use crate::support::access::{OPERATOR, config, secret};
-use crate::support::start_tidings;
+use crate::kit::access::{OPERATOR, config};
+use crate::kit::wait::until;
+use crate::kit::{Agent, Http as _};
 
-fn lease(node: &Node) -> String {
-    let created = node.put("/v1/session/create", r#"{"Name": "job", "Lease": "1h"}"#).json();
+fn lease(node: &Agent) -> String {
+    let created =
+        node.put("/v1/session/create", r#"{"Name": "job", "Lease": "1h"}"#).by(OPERATOR).send().ok().json();
     created["ID"].as_str().unwrap().to_owned()
 }
 
-fn lock_of(node: &Node, session: &str) -> Value {
-    node.get(OPERATOR, "/v1/session/locks?detailed").json()[session][0].clone()
+fn lock_of(node: &Agent, session: &str) -> Value {
+    node.get("/v1/session/locks?detailed").by(OPERATOR).send().json()[session][0].clone()
 }
 
 fn since(lock: &Value) -> DateTime<Utc> {
@@ -29,59 +30,50 @@ fn next_second() -> DateTime<Utc> {
     Utc::now().trunc_subsecs(0)
 }
 
-fn session_list(node: &Node) -> String {
-    let (status, listed, errors) =
-        node.command(&["session", "list"], &[("TIDINGS_HTTP_TOKEN", &secret(OPERATOR))]);
-    assert_eq!((status, &*errors), (0, ""));
-    listed
+fn session_list(node: &Agent) -> String {
+    node.command("session list").by(OPERATOR).succeeds().without_stderr().stdout
 }
 
 #[test]
 fn a_lock_shows_its_host_and_the_time_it_was_acquired() {
     let rules = config(&[("sessions", r#"session_prefix "" { policy = "read" }"#)]);
-    let store = Node::start("alpha", &rules, STORE);
+    let store = Agent::named("alpha").config(&rules).flags(STORE).start();
     let beta = join("beta", &rules, &store);
     let session = lease(&beta);
     assert!(session_list(&store).ends_with("release  job\n"));
 
     // The time is that of the acquisition, not that of the session's creation or of a later write.
     let before = next_second();
-    beta.put(&format!("/v1/kv/jobs/a?acquire={session}"), "");
+    beta.put(&format!("/v1/kv/jobs/a?acquire={session}"), "").by(OPERATOR).send().ok();
     let lock = lock_of(&store, &session);
     assert_eq!(lock, json!({"Key": "jobs/a", "Agent": "beta", "Since": lock["Since"], "Exact": true}));
     assert!((before..=Utc::now()).contains(&since(&lock)));
     next_second();
-    beta.put(&format!("/v1/kv/jobs/a?acquire={session}"), "a new value");
+    beta.put(&format!("/v1/kv/jobs/a?acquire={session}"), "a new value").by(OPERATOR).send().ok();
     assert_eq!(lock_of(&beta, &session), lock);
     let expected = format!("job  holds jobs/a on beta since {}\n", lock["Since"].as_str().unwrap());
     assert!(session_list(&beta).ends_with(&expected), "{}", session_list(&beta));
 
-    assert_eq!(store.get(OPERATOR, "/v1/session/locks").json(), json!({ &session: ["jobs/a"] }));
+    assert_eq!(store.get("/v1/session/locks").by(OPERATOR).send().json(), json!({ &session: ["jobs/a"] }));
     for (token, hidden) in [(NO_TOKEN, "session=all, key=all"), ("sessions", "key=all")] {
-        let answer = beta.get(token, "/v1/session/locks?detailed");
+        let answer = beta.get("/v1/session/locks?detailed").by(token).send();
         assert_eq!((answer.json(), &*answer.headers["x-tidings-hidden"]), (json!({}), hidden));
     }
 
-    beta.put(&format!("/v1/kv/jobs/a?release={session}"), "");
-    beta.put(&format!("/v1/kv/jobs/a?acquire={session}"), "");
+    beta.put(&format!("/v1/kv/jobs/a?release={session}"), "").by(OPERATOR).send().ok();
+    beta.put(&format!("/v1/kv/jobs/a?acquire={session}"), "").by(OPERATOR).send().ok();
     assert!(since(&lock_of(&store, &session)) > since(&lock));
 }
 
 #[test]
 fn after_a_restart_of_the_store_the_time_is_a_lower_bound_and_a_renewal_tells_the_host() {
-    let node = Node::start("alpha", &json!({}), STORE);
+    let mut node = Agent::named("alpha").flags(STORE).start();
     let session = lease(&node);
-    node.put(&format!("/v1/kv/job?acquire={session}"), "");
+    node.put(&format!("/v1/kv/job?acquire={session}"), "").by(OPERATOR).send().ok();
 
-    let Node { process, dir, rpc, .. } = node;
-    process.signal("TERM");
-    process.end();
-    let words =
-        ["agent", "-node=alpha", "-bind=127.0.0.1:0", "-http-addr=127.0.0.1:0", &format!("-rpc-addr={rpc}")];
-    let words: Vec<String> = words.iter().chain(STORE).map(|word| (*word).to_owned()).collect();
-    let process = start_tidings(dir.path(), &words);
-    let node = Node { http: process.shown("HTTP addr"), process, dir, rpc };
+    node.remove_flag("-profile");
+    node.restart("TERM");
     assert!(session_list(&node).contains("holds job since before "));
-    node.put(&format!("/v1/session/renew/{session}"), "");
+    node.put(&format!("/v1/session/renew/{session}"), "").by(OPERATOR).send().ok();
     assert!(session_list(&node).contains("holds job on alpha since before "));
 }

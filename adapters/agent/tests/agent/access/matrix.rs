@@ -6,12 +6,12 @@ use std::collections::BTreeSet;
 use serde_json::json;
 use tidings_client::protocol::{Command, Event, MembersFiltered, Query};
 use tidings_client::{Client, Error};
-use tidings_test_support::wait::until;
 
-use super::{NO_TOKEN, Node};
-use crate::support::access::{OPERATOR, config};
+use super::{NO_TOKEN, connect, create_session, register};
+use crate::kit::access::{OPERATOR, config};
+use crate::kit::{Agent, Http as _, Response};
 
-pub(super) const FLAGS: [&str; 3] = ["-dev", "-dns-addr=127.0.0.1:0", "-rest-addr=127.0.0.1:0"];
+pub(super) const FLAGS: &str = "-dev -dns-addr=127.0.0.1:0 -rest-addr=127.0.0.1:0";
 const KINDS: [&str; 10] =
     ["key", "node", "service", "session", "event", "agent", "query", "acl", "operator", "keyring"];
 
@@ -186,8 +186,8 @@ pub(super) fn token(which: &str, right: &str) -> String {
 }
 
 /// An agent with both tokens for each right.
-pub(super) fn start() -> Node {
-    Node::start("accessbox", &config(&policies()), &FLAGS)
+pub(super) fn start() -> Agent {
+    Agent::named("accessbox").config(&config(&policies())).flags(FLAGS).start()
 }
 
 /// The name and the rules of each token.
@@ -217,30 +217,27 @@ pub(super) struct Things {
 
 impl Things {
     /// Makes them, or restores them after a change.
-    pub(super) fn restore(&mut self, node: &Node) {
-        node.register("web", "web");
-        node.put("/v1/agent/check/register", r#"{"Name": "disk", "TTL": "1h", "Status": "passing"}"#);
-        node.put(
-            "/v1/catalog/register",
-            r#"{"Node": "ext1", "Address": "192.0.2.1", "Service": {"Service": "web"}}"#,
-        );
-        node.put("/v1/kv/app/a", "1");
+    pub(super) fn restore(&mut self, node: &Agent) {
+        register(node, "web", "web");
+        let check = r#"{"Name": "disk", "TTL": "1h", "Status": "passing"}"#;
+        node.put("/v1/agent/check/register", check).by(OPERATOR).send().ok();
+        let external = r#"{"Node": "ext1", "Address": "192.0.2.1", "Service": {"Service": "web"}}"#;
+        node.put("/v1/catalog/register", external).by(OPERATOR).send().ok();
+        node.put("/v1/kv/app/a", "1").by(OPERATOR).send().ok();
         if self.session.is_empty() {
-            node.put("/v1/event/fire/deploy", "");
-            until("the event", || node.get(OPERATOR, "/v1/event/list").text().contains("deploy"));
+            node.put("/v1/event/fire/deploy", "").by(OPERATOR).send().ok();
+            node.get("/v1/event/list").by(OPERATOR).until(|it| it.text().contains("deploy"));
         }
         if self.session.is_empty()
-            || node.get(OPERATOR, &self.fill("/v1/session/info/SESSION")).json() == json!([])
+            || node.get(&self.fill("/v1/session/info/SESSION")).by(OPERATOR).send().json() == json!([])
         {
-            self.session = node.session();
+            self.session = create_session(node);
         }
-        node.put(&self.fill("/v1/kv/app/lock?acquire=SESSION"), "");
-        let created = node.call(
-            OPERATOR,
-            "POST",
-            "/v1/query",
-            r#"{"Name": "find-web", "Service": {"Service": "web"}}"#,
-        );
+        node.put(&self.fill("/v1/kv/app/lock?acquire=SESSION"), "").by(OPERATOR).send().ok();
+        let created = node
+            .post("/v1/query", r#"{"Name": "find-web", "Service": {"Service": "web"}}"#)
+            .by(OPERATOR)
+            .send();
         if created.status == 200 {
             self.query = created.json()["ID"].as_str().unwrap().to_owned();
         }
@@ -260,12 +257,16 @@ fn tokens(right: &str) -> (Vec<String>, Vec<String>) {
     (lacking, each("only", '/').chain([OPERATOR.to_owned()]).collect())
 }
 
-pub(super) fn check_request(node: &Node, things: &mut Things, request: &str, right: &str, expected: &str) {
+pub(super) fn check_request(node: &Agent, things: &mut Things, request: &str, right: &str, expected: &str) {
     let mut words = request.splitn(3, ' ');
     let (method, path, body) =
         (words.next().unwrap(), words.next().unwrap(), words.next().unwrap_or_default());
     let status: Option<u16> = expected.parse().ok();
-    let unknown = node.call("unknown", method, &things.fill(path), body);
+    // Some routes stream without end, so this reads only the head of a stream.
+    let send = |node: &Agent, token: &str, path: &str| {
+        Response::read(&mut node.request(method, path).body(body).by(token).open())
+    };
+    let unknown = send(node, "unknown", &things.fill(path));
     if right == "-" {
         assert_eq!(Some(unknown.status), status, "{request}");
     } else {
@@ -277,7 +278,7 @@ pub(super) fn check_request(node: &Node, things: &mut Things, request: &str, rig
     let (lacking, having) =
         if right.contains(':') { tokens(right) } else { (vec![], vec![NO_TOKEN.to_owned()]) };
     for token in lacking {
-        let answer = node.call(&token, method, &things.fill(path), body);
+        let answer = send(node, &token, &things.fill(path));
         let is_refused = match status {
             Some(_) => [403, 409].contains(&answer.status) && answer.text().contains("Permission denied: "),
             None => [200, 404].contains(&answer.status) && !answer.text().contains(expected),
@@ -286,7 +287,7 @@ pub(super) fn check_request(node: &Node, things: &mut Things, request: &str, rig
     }
     for token in having {
         let other = path.ends_with("/leave").then(start);
-        let answer = other.as_ref().unwrap_or(node).call(&token, method, &things.fill(path), body);
+        let answer = send(other.as_ref().unwrap_or(node), &token, &things.fill(path));
         let is_allowed =
             answer.status == status.unwrap_or(200) && (status.is_some() || answer.text().contains(expected));
         assert!(is_allowed, "{request} by {token:?}: {} {}", answer.status, answer.text());
@@ -313,7 +314,7 @@ fn every_route_needs_its_right() {
 #[tokio::test]
 async fn every_operation_needs_its_right() {
     let node = start();
-    let listed = node.get(NO_TOKEN, "/v1/control").json();
+    let listed = node.get("/v1/control").send().json();
     let listed: BTreeSet<_> =
         listed["operations"].as_array().unwrap().iter().map(|it| it["name"].as_str().unwrap()).collect();
     assert_eq!(
@@ -330,7 +331,7 @@ async fn every_operation_needs_its_right() {
             expected,
         );
         for token in if right == "valid" { Vec::new() } else { tokens(right).0 } {
-            let error = node.connect(&token).await.unwrap().call(name, body).await.unwrap_err().to_string();
+            let error = connect(&node, &token).await.unwrap().call(name, body).await.unwrap_err().to_string();
             assert!(error.starts_with("Permission denied: ") || error.contains("streams"), "{name}: {error}");
         }
     }
@@ -383,11 +384,11 @@ async fn run(client: &Client, command: Command) -> Result<(), Error> {
 #[tokio::test]
 async fn every_rpc_command_needs_its_right() {
     let node = start();
-    assert_eq!(node.connect("unknown").await.err().unwrap().to_string(), "Invalid authentication token");
+    assert_eq!(connect(&node, "unknown").await.err().unwrap().to_string(), "Invalid authentication token");
     for (command, right) in Command::ALL.iter().filter_map(|command| Some((*command, right_of(*command)?))) {
         let (lacking, having) = tokens(right);
         for token in lacking {
-            let client = node.connect(&token).await.unwrap();
+            let client = connect(&node, &token).await.unwrap();
             // Twice: the connection is in step after a refusal.
             for _ in 0..2 {
                 let error = run(&client, command).await.unwrap_err().to_string();
@@ -396,7 +397,8 @@ async fn every_rpc_command_needs_its_right() {
         }
         for token in having {
             let other = (command == Command::Leave).then(start);
-            let result = run(&other.as_ref().unwrap_or(&node).connect(&token).await.unwrap(), command).await;
+            let client = connect(other.as_ref().unwrap_or(&node), &token).await.unwrap();
+            let result = run(&client, command).await;
             let error = result.err().map(|error| error.to_string());
             // This agent has no keyring.
             let may_fail = right.starts_with("keyring") && !error.iter().any(|it| it.contains("Permission"));

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
-use tidings_test_support::wait::until;
 
 use super::matrix::{self, Things};
-use super::{LOOKUP, NO_TOKEN, Node, open, read_answer};
-use crate::support::access::{OPERATOR, config, secret};
-use crate::support::differences::{reason, recorded};
+use super::{DEV, LOOKUP, NO_TOKEN, create_session, reload};
+use crate::kit::access::{OPERATOR, config, secret};
+use crate::kit::recordings::differences::{reason, recorded};
+use crate::kit::{Agent, Http as _, Response};
 
 /// What is compared of a body: a text up to its first colon, and of JSON what is empty, and which keys and services
 /// it names.
@@ -73,22 +73,18 @@ fn token_of(line: &Value) -> &str {
 }
 
 /// Does what was done, and not recorded, before a line.
-fn prepare(node: &Node, lines: &[Value], seq: u64, session: &mut String) {
+fn prepare(node: &Agent, lines: &[Value], seq: u64, session: &mut String) {
     match seq {
         1091 => {
-            node.put("/v1/kv/app/a", "1");
-            node.put("/v1/kv/other/b", "2");
-            node.put("/v1/agent/service/register", r#"{"Name": "db"}"#);
-            node.call(
-                OPERATOR,
-                "POST",
-                "/v1/query",
-                r#"{"Name": "find-web", "Service": {"Service": "web"}}"#,
-            );
-            *session = node.session();
+            node.put("/v1/kv/app/a", "1").by(OPERATOR).send().ok();
+            node.put("/v1/kv/other/b", "2").by(OPERATOR).send().ok();
+            node.put("/v1/agent/service/register", r#"{"Name": "db"}"#).by(OPERATOR).send().ok();
+            let query = r#"{"Name": "find-web", "Service": {"Service": "web"}}"#;
+            node.post("/v1/query", query).by(OPERATOR).send();
+            *session = create_session(node);
         }
-        1290 => until("the event", || node.get(OPERATOR, "/v1/event/list").text().contains("deploy")),
-        1344 => assert_eq!(node.reload(&recorded_config(lines, LOOKUP)).status, 200),
+        1290 => _ = node.get("/v1/event/list").by(OPERATOR).until(|it| it.text().contains("deploy")),
+        1344 => _ = reload(node, &recorded_config(lines, LOOKUP)).ok(),
         _ => {}
     }
 }
@@ -96,14 +92,15 @@ fn prepare(node: &Node, lines: &[Value], seq: u64, session: &mut String) {
 #[test]
 fn recorded_requests_get_the_recorded_answers() {
     let lines = recorded("acl");
-    let node = Node::start("accessbox", &recorded_config(&lines, ""), &["-dev", "-dns-addr=127.0.0.1:0"]);
+    let node = Agent::named("accessbox").config(&recorded_config(&lines, "")).flags(DEV).start();
     let (mut session, mut wrong, mut differing, mut count) = (String::new(), Vec::new(), BTreeSet::new(), 0);
     let is_request = |line: &&Value| line["status"].is_number() && line["at"] == "accessbox";
     for line in lines.iter().filter(is_request) {
         let (id, status) = (line["id"].as_str().unwrap(), line["status"].as_u64().unwrap() as u16);
         prepare(&node, &lines, line["seq"].as_u64().unwrap(), &mut session);
         let path = line["path"].as_str().unwrap().replace("3918a17a-61f8-60c8-9c13-2670a48de168", &session);
-        let mut answer = node.call(token_of(line), line["method"].as_str().unwrap(), &path, &body_of(line));
+        let request = node.request(line["method"].as_str().unwrap(), &path).body(body_of(line));
+        let mut answer = Response::read(&mut request.by(token_of(line)).open());
         // Consul has no limit on unknown secrets.
         if answer.status == 429 && token_of(line) == "wrong" {
             answer.status = 403;
@@ -130,7 +127,7 @@ fn recorded_requests_get_the_recorded_answers() {
 
 #[test]
 fn a_secret_is_found_where_consul_finds_it() {
-    let node = Node::start("alpha", &config::<&str>(&[]), &["-dev", "-dns-addr=127.0.0.1:0"]);
+    let node = Agent::named("alpha").config(&config::<&str>(&[])).flags(DEV).start();
     let lines = recorded("acl");
     let lines: Vec<_> =
         lines.iter().filter(|line| line["id"].as_str().unwrap().starts_with("auth-kv ")).collect();
@@ -139,12 +136,12 @@ fn a_secret_is_found_where_consul_finds_it() {
         let (name, value) = line["request_headers"].as_object().unwrap().iter().next().unwrap();
         let value =
             value.as_str().unwrap().replace("00000000-0000-0000-0000-000000000001", &secret(OPERATOR));
-        let answer = read_answer(&mut open(node.http, NO_TOKEN, "GET", "/v1/kv/x", &[(name, &value)], ""));
+        let answer = node.get("/v1/kv/x").header(name, &value).send();
         assert_eq!(answer.status, line["status"], "{}", line["id"]);
         assert!(answer.text().starts_with(line["body_text"].as_str().unwrap()), "{}", line["id"]);
     }
-    assert_eq!(node.get(OPERATOR, "/v1/kv/x?token=zz").text(), "ACL not found");
-    assert_eq!(node.get("unknown", &format!("/v1/kv/x?token={}", secret(OPERATOR))).status, 404);
+    assert_eq!(node.get("/v1/kv/x?token=zz").by(OPERATOR).send().text(), "ACL not found");
+    node.get(&format!("/v1/kv/x?token={}", secret(OPERATOR))).by("unknown").send().has_status(404);
 }
 
 #[test]
@@ -159,14 +156,14 @@ fn the_rule_that_counts_is_that_of_consul() {
             config["access"]["token"][token]["policies"].as_array_mut().unwrap().push(policy.into());
         }
     }
-    let node = Node::start("alpha", &config, &["-dev", "-dns-addr=127.0.0.1:0"]);
+    let node = Agent::named("alpha").config(&config).flags(DEV).start();
     assert_eq!(lines.len(), 14);
     for line in &lines {
         for (field, method, query) in
             [("get", "GET", ""), ("put", "PUT", ""), ("delete_recurse", "DELETE", "?recurse")]
         {
             let path = format!("/v1/kv/{}{query}", line["key"].as_str().unwrap());
-            let answer = node.call(&format!("t{}", line["seq"]), method, &path, "");
+            let answer = node.request(method, &path).by(&format!("t{}", line["seq"])).send();
             assert_eq!(answer.status == 403, line[field] == 403, "{field} of {line}");
         }
     }
@@ -200,7 +197,8 @@ fn the_rights_that_suffice_are_those_of_consul() {
         let sent = path.replace("join/127.0.0.1", "join/");
         let mut answer = |token: &str| {
             let body = body_of(line).replace("NEW", &format!("new-{number}-{token}"));
-            let answer = node.call(token, method, &things.fill(&sent), &body);
+            let answer =
+                Response::read(&mut node.request(method, &things.fill(&sent)).body(body).by(token).open());
             if method != "GET" && answer.status == 200 {
                 things.restore(&node);
             }

@@ -4,8 +4,10 @@ use serde_json::{Value, json};
 use tidings_client::{Client, Error};
 use tokio::time::timeout;
 
-use super::{LOOKUP, NO_TOKEN, Node, TIMEOUT};
-use crate::support::access::{config, secret};
+use super::{LOOKUP, NO_TOKEN, connect, reload};
+use crate::kit::access::{OPERATOR, config, secret};
+use crate::kit::wait::TIMEOUT;
+use crate::kit::{Agent, Http as _, Output};
 
 fn with_key(config: &Value, key: &str) -> Value {
     let mut config = config.clone();
@@ -13,15 +15,10 @@ fn with_key(config: &Value, key: &str) -> Value {
     config
 }
 
-fn write(node: &Node, config: &Value) {
-    std::fs::write(node.dir.path().join("config.json"), config.to_string()).unwrap();
-}
-
-/// Writes the configuration, and runs what `systemctl reload` runs. Returns the exit status and stderr.
-fn reload(node: &Node, config: &Value) -> (i32, String) {
-    write(node, config);
-    let (status, _, errors) = node.command(&["reload", "-config-file=config.json"], &[]);
-    (status, errors)
+/// Writes the configuration, and runs what `systemctl reload` runs.
+fn systemctl_reload(node: &Agent, config: &Value) -> Output {
+    node.write_config(config);
+    node.command("reload -config-file=config.json").run()
 }
 
 async fn assert_closed(client: &Client) {
@@ -32,43 +29,42 @@ async fn assert_closed(client: &Client) {
 #[tokio::test]
 async fn a_reload_replaces_the_key_and_closes_connections_that_used_the_old_one() {
     for base in [json!({}), config::<&str>(&[])] {
-        let node = Node::start("alpha", &with_key(&base, "old"), &[]);
-        let old = node.connect("old").await.unwrap();
-        assert_eq!(reload(&node, &with_key(&base, "old")), (0, String::new()));
+        let node = Agent::named("alpha").config(&with_key(&base, "old")).start();
+        let old = connect(&node, "old").await.unwrap();
+        systemctl_reload(&node, &with_key(&base, "old")).succeeds().without_stderr();
         assert!(old.members().await.is_ok(), "an unchanged key closes nothing");
         let mut log = old.monitor("debug").await.unwrap();
 
         let mut edited = with_key(&base, "new");
         edited["service"] = json!({"name": "added"});
-        assert_eq!(reload(&node, &edited), (0, String::new()));
-        assert!(node.get("operator", "/v1/agent/services").text().contains("added"));
+        systemctl_reload(&node, &edited).succeeds().without_stderr();
+        assert!(node.get("/v1/agent/services").by(OPERATOR).send().text().contains("added"));
         // The stream ends although its client sends nothing.
         timeout(TIMEOUT, async { while let Ok(Some(_)) = log.next().await {} }).await.unwrap();
         assert_closed(&old).await;
-        assert!(node.connect("old").await.is_err());
-        assert!(node.connect("new").await.unwrap().members().await.is_ok());
-        assert!(!node.process.printed().contains(&secret("new")));
+        assert!(connect(&node, "old").await.is_err());
+        assert!(connect(&node, "new").await.unwrap().members().await.is_ok());
+        assert!(!node.printed().contains(&secret("new")));
     }
 }
 
 #[tokio::test]
 async fn a_key_that_is_not_in_effect_yet_can_only_reload() {
     let base = config(&[("lookup", LOOKUP)]);
-    let node = Node::start("alpha", &with_key(&base, "old"), &[]);
-    let (old, token) = (node.connect("old").await.unwrap(), node.connect("lookup").await.unwrap());
-    assert!(node.connect("new").await.is_err());
+    let node = Agent::named("alpha").config(&with_key(&base, "old")).start();
+    let (old, token) = (connect(&node, "old").await.unwrap(), connect(&node, "lookup").await.unwrap());
+    assert!(connect(&node, "new").await.is_err());
 
     let mut invalid = with_key(&base, "new");
     invalid["access"]["token"]["lookup"]["policies"] = json!(["missing"]);
-    let (status, errors) = reload(&node, &invalid);
-    assert!(status == 1 && errors.contains("policy \"missing\" is not defined"), "{errors}");
+    systemctl_reload(&node, &invalid).fails_with(1).stderr_has("policy \"missing\" is not defined");
     assert!(old.members().await.is_ok(), "a failed reload changes nothing");
-    assert!(node.connect("wrong").await.is_err());
-    let new = node.connect("new").await.unwrap();
+    assert!(connect(&node, "wrong").await.is_err());
+    let new = connect(&node, "new").await.unwrap();
     assert!(new.members().await.unwrap_err().to_string().contains("not in effect yet"));
 
     // The connection that requests the reload gets its response before it is closed.
-    write(&node, &with_key(&base, "new"));
+    node.write_config(&with_key(&base, "new"));
     old.reload().await.unwrap();
     assert_closed(&old).await;
     assert!(new.members().await.is_ok() && token.members().await.is_ok());
@@ -77,14 +73,14 @@ async fn a_key_that_is_not_in_effect_yet_can_only_reload() {
 #[tokio::test]
 async fn a_first_key_applies_to_open_connections_and_a_lost_file_does_not_remove_it() {
     for base in [json!({}), config(&[("anonymous", LOOKUP)])] {
-        let node = Node::start("alpha", &base, &[]);
-        let open = node.connect(NO_TOKEN).await.unwrap();
-        assert_eq!(reload(&node, &with_key(&base, "first")), (0, String::new()));
+        let node = Agent::named("alpha").config(&base).start();
+        let open = connect(&node, NO_TOKEN).await.unwrap();
+        systemctl_reload(&node, &with_key(&base, "first")).succeeds().without_stderr();
         assert_closed(&open).await;
         if base["access"].is_null() {
-            assert_eq!(node.reload(&base).status, 200);
-            node.process.wait_for("the previous RPC key stays in effect until the agent restarts", 1);
-            assert!(node.connect(NO_TOKEN).await.unwrap().members().await.is_err());
+            reload(&node, &base).ok();
+            node.wait_for("the previous RPC key stays in effect until the agent restarts", 1);
+            assert!(connect(&node, NO_TOKEN).await.unwrap().members().await.is_err());
         }
     }
 }
@@ -96,10 +92,10 @@ async fn in_audit_mode_a_removed_token_loses_its_streams() {
         config["access"]["enforce"] = false.into();
         config
     };
-    let node = Node::start("alpha", &audited(&[("lookup", LOOKUP)]), &[]);
-    let client = node.connect("lookup").await.unwrap();
+    let node = Agent::named("alpha").config(&audited(&[("lookup", LOOKUP)])).start();
+    let client = connect(&node, "lookup").await.unwrap();
     let mut log = client.monitor("info").await.unwrap();
-    assert_eq!(reload(&node, &audited(&[])).0, 0);
-    node.put("/v1/event/fire/deploy", "");
+    systemctl_reload(&node, &audited(&[])).succeeds();
+    node.put("/v1/event/fire/deploy", "").by(OPERATOR).send().ok();
     timeout(TIMEOUT, async { while let Ok(Some(_)) = log.next().await {} }).await.unwrap();
 }
