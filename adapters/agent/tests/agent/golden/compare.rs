@@ -1,10 +1,9 @@
 //! Normalizes what varies from run to run (listed in the recordings' README).
 
-use super::{Golden, Outcome};
+use super::Golden;
 
-/// The outcome without what varies, and without what differs from Serf on purpose.
-pub(crate) fn normal(golden: &Golden, outcome: Outcome) -> Outcome {
-    let Outcome { exit, stdout, stderr } = outcome;
+/// The exit status, stdout and stderr without what varies, and without what differs from Serf on purpose.
+pub(crate) fn normal(golden: &Golden, (exit, stdout, stderr): (i32, &str, &str)) -> (i32, String, String) {
     let stdout = without_help(&stdout.replace("serf", "tidings"));
     let stdout = match golden.command() {
         "members" => sorted(&stdout, tags_sorted),
@@ -20,7 +19,7 @@ pub(crate) fn normal(golden: &Golden, outcome: Outcome) -> Outcome {
     } else {
         commands_listed(&stderr)
     };
-    Outcome { exit, stdout, stderr }
+    (exit, stdout, stderr)
 }
 
 /// What only Tidings prints on stderr: warnings, hints, which command was not found, and what a value should be.

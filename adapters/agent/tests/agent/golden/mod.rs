@@ -9,11 +9,13 @@ mod compare;
 mod script;
 
 use std::collections::BTreeMap;
-use std::ffi::OsString;
 use std::path::PathBuf;
 
 use agent::MockAgent;
 use serde::Deserialize;
+
+use crate::kit::needs::MANY_IPS;
+use crate::kit::{Output, tidings};
 
 /// Cases by the start of their names, and why they are not tried here.
 const ELSEWHERE: [(&str, &str); 9] = [
@@ -68,16 +70,8 @@ fn golden(version: &str) -> Vec<Golden> {
     cases
 }
 
-/// What a run of a command left behind.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Outcome {
-    exit: i64,
-    stdout: String,
-    stderr: String,
-}
-
 /// Runs the case against an agent of its own, in place of the one it was recorded with.
-fn run(golden: &Golden) -> Outcome {
+fn replay(golden: &Golden) -> Output {
     let agent = MockAgent::start(script::of(golden));
     let here = |text: &str| match text.find("127.0.0.") {
         // Nothing listens at .99, in the recordings and here.
@@ -86,28 +80,20 @@ fn run(golden: &Golden) -> Outcome {
         }
         _ => text.to_owned(),
     };
-    let args: Vec<OsString> = golden.argv.iter().skip(1).map(|arg| here(arg).into()).collect();
-    let env: BTreeMap<String, String> = golden.env.iter().map(|(k, v)| (k.clone(), here(v))).collect();
-    let (mut stdout, mut stderr) = (Vec::new(), Vec::new());
-    let exit = tidings::cli::run(&args, &|name| env.get(name).cloned(), &mut stdout, &mut stderr);
-    let text = |bytes| String::from_utf8(bytes).unwrap();
-    Outcome { exit: exit.into(), stdout: text(stdout), stderr: text(stderr) }
+    let args = golden.argv.iter().skip(1).map(|arg| here(arg));
+    tidings("").args(args).envs(golden.env.iter().map(|(name, value)| (name, here(value)))).run_in_process()
 }
 
 fn try_all(version: &str) {
     let mut tried = 0;
     let mut different = Vec::new();
     for golden in golden(version).iter().filter(|golden| !golden.is_elsewhere()) {
-        if golden.stdout.contains("dial tcp 127.0.0.99") && !crate::support::many_ips_or_skip() {
+        if golden.stdout.contains("dial tcp 127.0.0.99") && !MANY_IPS.is_met_or_skip() {
             continue;
         }
-        let got = run(golden);
-        let expected = Outcome {
-            exit: golden.exit.as_i64().unwrap(),
-            stdout: golden.stdout.clone(),
-            stderr: golden.stderr.clone(),
-        };
-        let (got, expected) = (compare::normal(golden, got), compare::normal(golden, expected));
+        let got = compare::normal(golden, replay(golden).parts());
+        let status = golden.exit.as_i64().unwrap().try_into().unwrap();
+        let expected = compare::normal(golden, (status, &golden.stdout, &golden.stderr));
         if got != expected {
             different.push(format!("{}: {got:#?}, want {expected:#?}", golden.case));
         }
