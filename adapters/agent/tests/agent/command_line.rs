@@ -1,24 +1,13 @@
 //! What the recordings do not show: our own variables and help, signals, a closed stdout.
 
-use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::io::{self, BufRead, BufReader, Read, Write};
-use std::process::{Command, Stdio};
+use std::io::{self, Write};
 
 use bytes::Bytes;
 use tidings_client::protocol::{Member, QueryRecord, QueryRecordKind};
 
 use crate::golden::agent::{MockAgent, Script};
-
-/// Runs the program in this process.
-fn run(args: &[&str], env: &[(&str, &str)]) -> (u8, String, String) {
-    let args: Vec<OsString> = args.iter().map(OsString::from).collect();
-    let env: BTreeMap<&str, &str> = env.iter().copied().collect();
-    let env = |name: &str| env.get(name).map(|value| (*value).to_owned());
-    let (mut stdout, mut stderr) = (Vec::new(), Vec::new());
-    let exit = tidings::cli::run(&args, &env, &mut stdout, &mut stderr);
-    (exit, String::from_utf8(stdout).unwrap(), String::from_utf8(stderr).unwrap())
-}
+use crate::kit::{Output, assert_contains, tidings};
 
 fn member(name: &str, status: &str) -> Member {
     Member { name: name.to_owned(), status: status.to_owned(), ..Member::default() }
@@ -32,7 +21,7 @@ fn ack(from: &str) -> QueryRecord {
 fn our_own_variables_come_before_those_of_serf_and_after_the_flags() {
     const NOWHERE: &str = "127.0.0.1:1";
     /// Variables, flags, and the exit status expected.
-    type Case = (&'static [(&'static str, &'static str)], &'static [&'static str], u8);
+    type Case = (&'static [(&'static str, &'static str)], &'static [&'static str], i32);
     let agent = || MockAgent::start(Script { auth_key: Some("k"), ..Script::default() }).addr().to_string();
     let cases: [Case; 5] = [
         (&[("TIDINGS_RPC_ADDR", "AGENT"), ("SERF_RPC_ADDR", NOWHERE), ("SERF_RPC_AUTH", "k")], &[], 0),
@@ -43,27 +32,23 @@ fn our_own_variables_come_before_those_of_serf_and_after_the_flags() {
     ];
     for (env, flags, expected) in cases {
         let addr = agent();
-        let env: Vec<(&str, &str)> =
-            env.iter().map(|&(k, v)| (k, if v == "AGENT" { addr.as_str() } else { v })).collect();
-        let args = [&["members"], flags].concat();
-        let (exit, stdout, _) = run(&args, &env);
-        assert_eq!(exit, expected, "{env:?} {args:?}: {stdout}");
+        let variables = env.iter().map(|&(name, value)| (name, if value == "AGENT" { &addr } else { value }));
+        let output = tidings("members").args(flags).envs(variables).run_in_process();
+        assert_eq!(output.code(), expected, "{env:?}: {output}");
     }
 }
 
 #[test]
 fn every_command_explains_its_flags_with_their_defaults() {
-    let (_, usage, _) = run(&["help"], &[]);
+    let usage = tidings("help").run_in_process().stdout;
     let commands = usage.lines().filter_map(|line| line.strip_prefix("    "));
     let commands: Vec<&str> = commands.filter_map(|line| line.split("  ").next()).collect();
     assert!(commands.len() >= 14, "{usage}");
     for command in commands.into_iter().filter(|command| *command != "agent") {
-        let words: Vec<&str> = ["help"].into_iter().chain(command.split(' ')).collect();
-        let (exit, help, stderr) = run(&words, &[]);
-        assert_eq!((exit, stderr.as_str()), (0, ""), "{command}");
+        let help = tidings("help").line(command).run_in_process().succeeds().without_stderr().stdout;
         assert!(help.starts_with(&format!("Usage: tidings {command}")), "{help}");
-        let (exit, stdout, stderr) = run(&[&words[1..], &["--help"]].concat(), &[]);
-        assert_eq!((exit, (stdout + &stderr).trim_end()), (0, help.trim_end()));
+        let with_flag = tidings(command).arg("--help").run_in_process().succeeds();
+        assert_eq!(with_flag.text().trim_end(), help.trim_end());
         let over_http = [
             "backup",
             "deregister",
@@ -105,81 +90,73 @@ fn every_command_explains_its_flags_with_their_defaults() {
 
 #[test]
 fn words_before_the_command_are_no_commands() {
-    assert_eq!(run(&["--", "members"], &[]).0, 127);
-    assert_eq!(run(&["", "-x"], &[]).0, 127);
-    assert_eq!(run(&["help", "membrs"], &[]).0, 127);
-    let (exit, stdout, stderr) = run(&["membrs"], &[]);
-    assert_eq!((exit, stdout.as_str()), (127, ""));
-    assert!(stderr.ends_with("\n\nUnknown command \"membrs\"; did you mean members?\n"), "{stderr}");
-    let (exit, stdout, stderr) = run(&["-x", "members"], &[]);
-    assert_eq!((exit, stdout.as_str()), (1, ""));
-    assert!(stderr.contains("\n\nInvalid flags before the subcommand."), "{stderr}");
-    let (exit, stdout, _) = run(&["event", "x", "-v"], &[]);
-    assert_eq!((exit, stdout.lines().nth(1)), (0, Some("Agent Protocol: 5 (Understands back to: 2)")));
+    tidings("-- members").run_in_process().fails_with(127);
+    tidings("").args(["", "-x"]).run_in_process().fails_with(127);
+    tidings("help membrs").run_in_process().fails_with(127);
+    let output = tidings("membrs").run_in_process().fails_with(127);
+    assert_eq!(output.stdout, "");
+    assert!(output.stderr.ends_with("\n\nUnknown command \"membrs\"; did you mean members?\n"), "{output}");
+    let output = tidings("-x members").run_in_process().fails_with(1);
+    assert_eq!(output.stderr_has("\n\nInvalid flags before the subcommand.").stdout, "");
+    let output = tidings("event x -v").run_in_process().succeeds();
+    assert_eq!(output.stdout.lines().nth(1), Some("Agent Protocol: 5 (Understands back to: 2)"));
 }
 
 #[test]
 fn some_commands_have_names_of_two_words() {
-    for (words, exit, message) in [
-        (
-            &["kv"][..],
-            127,
-            "Usage: tidings kv <command> [<args>]\n\nAvailable commands are:\n    kv delete  ",
-        ),
-        (&["kv", "-h"], 0, "Usage: tidings kv <command>"),
-        (&["help", "kv"], 0, "Usage: tidings kv <command>"),
-        (&["kv", "gte"], 127, "Usage: tidings kv <command>"),
-        (&["kv", "get", "-h"], 0, "Usage: tidings kv get [options]"),
-        (&["lock", "-h", "a", "b"], 0, "Usage: tidings lock [options]"),
+    for (line, exit, message) in [
+        ("kv", 127, "Usage: tidings kv <command> [<args>]\n\nAvailable commands are:\n    kv delete  "),
+        ("kv -h", 0, "Usage: tidings kv <command>"),
+        ("help kv", 0, "Usage: tidings kv <command>"),
+        ("kv gte", 127, "Usage: tidings kv <command>"),
+        ("kv get -h", 0, "Usage: tidings kv get [options]"),
+        ("lock -h a b", 0, "Usage: tidings lock [options]"),
     ] {
-        let (status, stdout, stderr) = run(words, &[]);
+        let Output { stdout, stderr, .. } = tidings(line).run_in_process().exits_with(exit);
         let (printed, other) = if exit == 0 { (stdout, stderr) } else { (stderr, stdout) };
-        assert_eq!((status, other.as_str()), (exit, ""), "{words:?}");
-        assert!(printed.starts_with(message), "{words:?}: {printed}");
+        assert_eq!(other, "", "{line}");
+        assert!(printed.starts_with(message), "{line}: {printed}");
     }
 }
 
 #[test]
 fn words_without_effect_are_refused_or_named() {
-    let message = |args: &[&str], expected: &str| {
-        let (exit, stdout, stderr) = run(args, &[]);
-        assert!(exit == 1 && (stdout + &stderr).contains(expected), "{args:?}: {expected}");
-    };
-    message(&["leave", "b"], "Error: Unexpected argument \"b\": this command makes the agent itself leave");
-    message(&["tags", "-set", "a=1", "b=2"], "Error: Unexpected argument \"b=2\"");
-    message(&["tags", "-set", "a=1", "-set", "a=2"], "Error: Invalid tag: 'a' is given twice");
-    message(&["members", "-tag", "role=web", "-tag", "role=db"], "-tag='KEY=(A|B)'");
-    message(&["keys", "-list", "x"], "Error: Unexpected argument \"x\"");
-    message(&["services", "web"], "Error: Unexpected argument \"web\"");
-    message(&["register", "web.json", "-port=80"], "in a file or with flags, not both");
-    message(&["register", "-keep", "-name=web"], "-keep requires -name and a command.");
-    message(&["register", "-keep", "-name=web", "-tcp=:80", "x"], "cannot be used with -keep");
-    message(&["register", "-store=etcd://127.0.0.1:1", "-name=web"], "-store requires -keep and a command");
-    message(&["elect", "job"], "Specify an election name and a command.");
-    message(&["elect", "-store=etcd://127.0.0.1:1", "-token=x", "job", "y"], "Put those settings in the URL");
-    message(&["elect", "-store=etcd://127.0.0.1:1", "a/b", "y"], "the election name \"a/b\" is invalid");
-    message(&["watch", "-store=nope://h", "web"], "Error: unknown store scheme nope://");
-    assert_eq!(run(&["services", "web"], &[]).1, "", "commands of our own print errors on stderr");
-
-    message(&["event", "-wait", "5s", "deploy"], "-wait needs an equals sign before its value: -wait=5s");
+    for (line, expected) in [
+        ("leave b", "Error: Unexpected argument \"b\": this command makes the agent itself leave"),
+        ("tags -set a=1 b=2", "Error: Unexpected argument \"b=2\""),
+        ("tags -set a=1 -set a=2", "Error: Invalid tag: 'a' is given twice"),
+        ("members -tag role=web -tag role=db", "-tag='KEY=(A|B)'"),
+        ("keys -list x", "Error: Unexpected argument \"x\""),
+        ("services web", "Error: Unexpected argument \"web\""),
+        ("register web.json -port=80", "in a file or with flags, not both"),
+        ("register -keep -name=web", "-keep requires -name and a command."),
+        ("register -keep -name=web -tcp=:80 x", "cannot be used with -keep"),
+        ("register -store=etcd://127.0.0.1:1 -name=web", "-store requires -keep and a command"),
+        ("elect job", "Specify an election name and a command."),
+        ("elect -store=etcd://127.0.0.1:1 -token=x job y", "Put those settings in the URL"),
+        ("elect -store=etcd://127.0.0.1:1 a/b y", "the election name \"a/b\" is invalid"),
+        ("watch -store=nope://h web", "Error: unknown store scheme nope://"),
+        ("event -wait 5s deploy", "-wait needs an equals sign before its value: -wait=5s"),
+    ] {
+        assert_contains(&tidings(line).run_in_process().fails_with(1).text(), &[expected]);
+    }
+    assert_eq!(
+        tidings("services web").run_in_process().stdout,
+        "",
+        "commands of our own print errors on stderr"
+    );
 
     let agent = || format!("-rpc-addr={}", MockAgent::start(Script::default()).addr());
     for (command, flag) in [("members", "-status=["), ("members", "-tag=role=["), ("query", "-tag=role=[")] {
         // `members` also reports that it takes no argument.
-        let (_, _, stderr) = run(&[command, &agent(), flag, "load"], &[]);
-        assert!(
-            stderr.contains("\"[\" is not a valid regular expression: unclosed character class"),
-            "{stderr}"
-        );
+        let output = tidings(command).args([&agent(), flag, "load"]).run_in_process();
+        output.stderr_has("\"[\" is not a valid regular expression: unclosed character class");
     }
-    let (exit, stdout, stderr) = run(&["event", &agent(), "deploy", "-coalesce=false"], &[]);
-    assert_eq!((exit, stdout.as_str()), (0, "Event 'deploy' dispatched! Coalescing enabled: true\n"));
-    assert!(stderr.starts_with("Warning: -coalesce=false is treated as an argument"), "{stderr}");
-    let (exit, _, stderr) = run(&["members", &agent(), "web"], &[]);
-    assert_eq!(
-        (exit, stderr.as_str()),
-        (0, "Warning: ignoring \"web\": this command takes no positional arguments\n")
-    );
+    let output = tidings("event").arg(agent()).line("deploy -coalesce=false").run_in_process().succeeds();
+    assert_eq!(output.stdout, "Event 'deploy' dispatched! Coalescing enabled: true\n");
+    assert!(output.stderr.starts_with("Warning: -coalesce=false is treated as an argument"), "{output}");
+    let output = tidings("members").arg(agent()).arg("web").run_in_process().succeeds();
+    assert_eq!(output.stderr, "Warning: ignoring \"web\": this command takes no positional arguments\n");
 }
 
 #[test]
@@ -187,8 +164,9 @@ fn an_unknown_member_cannot_be_forced_to_leave() {
     let known = Script { members: vec![member("a", "failed")], ..Script::default() };
     for (script, exit, message) in [(known, 0, ""), (Script::default(), 1, "Error force leaving: \"a\": ")] {
         let agent = MockAgent::start(script);
-        let (status, stdout, _) = run(&["force-leave", &format!("-rpc-addr={}", agent.addr()), "a"], &[]);
-        assert!(status == exit && stdout.starts_with(message), "{stdout}");
+        let output =
+            tidings(&format!("force-leave -rpc-addr={} a", agent.addr())).run_in_process().exits_with(exit);
+        assert!(output.stdout.starts_with(message), "{output}");
     }
 }
 
@@ -197,8 +175,7 @@ fn an_unknown_member_cannot_be_forced_to_leave() {
 fn members_with_strange_names_are_listed() {
     let members = vec![member("längst\u{301}", "alive"), member("", "left")];
     let agent = MockAgent::start(Script { members, ..Script::default() });
-    let (exit, stdout, _) = run(&["members", &format!("-rpc-addr={}", agent.addr())], &[]);
-    assert_eq!(exit, 0);
+    let stdout = tidings(&format!("members -rpc-addr={}", agent.addr())).run_in_process().succeeds().stdout;
     assert_eq!(stdout, "längst\u{301}  0.0.0.0:0  alive  \n         0.0.0.0:0  left\n");
 }
 
@@ -208,26 +185,22 @@ fn reachability_reports_duplicates_and_answers_of_the_dead() {
         let members = live.iter().map(|name| member(name, "alive")).collect();
         let answers = acks.iter().map(|name| ack(name)).collect();
         let agent = MockAgent::start(Script { members, answers, ..Script::default() });
-        let (exit, stdout, _) = run(&["reachability", &format!("-rpc-addr={}", agent.addr())], &[]);
-        (exit, stdout)
+        tidings(&format!("reachability -rpc-addr={}", agent.addr())).run_in_process()
     };
-    let (exit, stdout) = check(&["a"], &["a", "a"]);
-    assert_eq!(exit, 1);
-    assert!(stdout.contains("Duplicate response from 'a'\n"), "{stdout}");
-    assert!(stdout.ends_with("Successfully contacted all live nodes\n"), "{stdout}");
-    let (exit, stdout) = check(&["a"], &["a", "b"]);
-    assert_eq!(exit, 1);
-    assert!(stdout.contains("Acks from non-live nodes:\n\tb\n"), "{stdout}");
-    assert!(stdout.contains("Troubleshooting tips:\n"), "{stdout}");
+    let output = check(&["a"], &["a", "a"]).fails_with(1).stdout_has("Duplicate response from 'a'\n");
+    assert!(output.stdout.ends_with("Successfully contacted all live nodes\n"), "{output}");
+    let output = check(&["a"], &["a", "b"]).fails_with(1);
+    output.stdout_has("Acks from non-live nodes:\n\tb\n").stdout_has("Troubleshooting tips:\n");
 }
 
 #[test]
 fn a_service_starts_without_its_store_and_prints_no_secrets() {
     let store = "etcd://me:s3cret@127.0.0.1:1";
     // What looks like a flag behind the command is the command's.
-    let words = ["register", "-name=web", "-keep", "sh", "-c", "exit 3", "-h", "-name=x"];
-    let (exit, stdout, stderr) = run(&words, &[("TIDINGS_DISCOVERY", store)]);
-    assert_eq!((exit, stdout.as_str()), (3, ""), "{stderr}");
+    let command = tidings("register -name=web -keep sh -c").arg("exit 3").line("-h -name=x");
+    let Output { stdout, stderr, .. } =
+        command.env("TIDINGS_DISCOVERY", store).run_in_process().fails_with(3);
+    assert_eq!(stdout, "");
     assert!(stderr.ends_with("; 'web' will be registered when the store is available\n"), "{stderr}");
     assert!(stderr.contains("connection refused") && !stderr.contains("s3cret"), "{stderr}");
 }
@@ -259,36 +232,25 @@ fn a_closed_stdout_ends_a_command_quietly() {
 /// Starts the program against an agent that never ends anything, interrupts it once it has printed `line`, and returns
 /// its exit status and its later output.
 #[cfg(unix)]
-fn interrupted_after(line: &str, args: &[&str]) -> (Option<i32>, String) {
+fn interrupted_after(line: &str, command: &str) -> (Option<i32>, String) {
     let script = Script { is_endless: true, members: vec![member("a", "alive")], ..Script::default() };
     let script = Script { log: vec!["first".to_owned()], ..script };
     let agent = MockAgent::start(script);
-    let mut program = Command::new(env!("CARGO_BIN_EXE_tidings"))
-        .args(args)
-        .env("TIDINGS_RPC_ADDR", agent.addr().to_string())
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let mut stdout = BufReader::new(program.stdout.take().unwrap());
-    let mut printed = String::new();
-    while printed.trim_end() != line {
-        printed.clear();
-        assert_ne!(stdout.read_line(&mut printed).unwrap(), 0, "it ended before it printed {line:?}");
-    }
-    let pid = program.id().to_string();
-    assert!(Command::new("sh").args(["-c", "kill -INT $0", &pid]).status().unwrap().success());
-    let mut rest = String::new();
-    stdout.read_to_string(&mut rest).unwrap();
-    (program.wait().unwrap().code(), rest)
+    let program = tidings(command).env("TIDINGS_RPC_ADDR", agent.addr().to_string()).spawn();
+    program.wait_for(line, 1);
+    let output = program.stop("INT");
+    let mut lines = output.stdout.split_inclusive('\n');
+    assert!(lines.any(|printed| printed.trim_end() == line), "{output}");
+    (output.status, lines.collect())
 }
 
 #[cfg(unix)]
 #[test]
 fn an_interrupt_ends_what_would_go_on() {
-    assert_eq!(interrupted_after("first", &["monitor"]), (Some(0), String::new()));
-    assert_eq!(interrupted_after("Query 'q' dispatched", &["query", "q"]), (Some(1), String::new()));
+    assert_eq!(interrupted_after("first", "monitor"), (Some(0), String::new()));
+    assert_eq!(interrupted_after("Query 'q' dispatched", "query q"), (Some(1), String::new()));
     let printed = "Test interrupted\n".to_owned();
-    assert_eq!(interrupted_after("Starting reachability test...", &["reachability"]), (Some(1), printed));
+    assert_eq!(interrupted_after("Starting reachability test...", "reachability"), (Some(1), printed));
 }
 
 /// A payload is bytes, not text.
