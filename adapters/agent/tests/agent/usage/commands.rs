@@ -1,80 +1,59 @@
 //! What `maint`, `register`, `kv list`, `backup` and `top` do and print, against a real agent.
 
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::{assert_fits_80_columns, run_with};
-use crate::support::Agent;
-use crate::support::access::{config, secret};
-use crate::support::web::request;
-use crate::support::{own_addr, start_tidings, until};
+use super::assert_fits_80_columns;
+use crate::kit::access::{config, secret};
+use crate::kit::{Agent, Http as _, Output, tidings};
 
-impl Agent {
-    fn with_store(config: &Value) -> Agent {
-        Agent::start(config, &[&format!("-rpc-addr={}", own_addr()), "-store", "-data-dir=data"])
-    }
-
-    fn run(&self, words: &[&str]) -> (u8, String, String) {
-        run_with(
-            words,
-            &[("TIDINGS_HTTP_ADDR", &self.http.to_string()), ("TIDINGS_RPC_ADDR", &self.rpc().to_string())],
-        )
-    }
-
-    /// Runs a command that must succeed, and returns its stdout.
-    #[track_caller]
-    fn stdout(&self, words: &[&str]) -> String {
-        let (status, stdout, stderr) = self.run(words);
-        assert_eq!(status, 0, "{words:?}: {stdout}{stderr}");
-        stdout
-    }
-
-    fn path(&self, name: &str) -> String {
-        self.dir.path().join(name).to_str().unwrap().to_owned()
-    }
-
-    fn register_file(&self, name: &str, text: &str) -> (u8, String, String) {
-        std::fs::write(self.path(name), text).unwrap();
-        self.run(&["register", &self.path(name)])
-    }
+/// Writes a file, and runs `tidings register` with it.
+fn register_file(agent: &Agent, name: &str, text: &str) -> Output {
+    agent.write(name, text);
+    agent.command("register").arg(agent.path(name)).run_in_process()
 }
 
 /// The expected text is what `consul maint` 1.7.3 prints.
 #[test]
 fn maint_drains_a_service_or_the_node() {
-    let agent = Agent::with_store(&json!({"service": {"id": "web/1", "name": "web"}}));
+    let agent =
+        Agent::named("alpha").store().config(&json!({"service": {"id": "web/1", "name": "web"}})).start();
     let wait_for_passing = |count: usize| {
-        until("the number of passing instances changes", || {
-            agent.get("/v1/health/service/web?passing").as_array().unwrap().len() == count
-        });
+        agent.get("/v1/health/service/web?passing").until(|it| it.json().as_array().unwrap().len() == count);
     };
     wait_for_passing(1);
-    assert_eq!(agent.stdout(&["maint"]), "");
+    assert_eq!(agent.command("maint").run_in_process().succeeds().stdout, "");
+    let enable = agent.command("maint -enable -service web/1 -reason").arg("50% done & more");
     assert_eq!(
-        agent.stdout(&["maint", "-enable", "-service", "web/1", "-reason", "50% done & more"]),
+        enable.run_in_process().succeeds().stdout,
         "Service maintenance is now enabled for \"web/1\"\n"
     );
     wait_for_passing(0);
-    assert_eq!(agent.stdout(&["maint", "-enable", "-reason=reboot"]), "Node maintenance is now enabled\n");
     assert_eq!(
-        agent.stdout(&["maint"]),
+        agent.command("maint -enable -reason=reboot").run_in_process().succeeds().stdout,
+        "Node maintenance is now enabled\n"
+    );
+    assert_eq!(
+        agent.command("maint").run_in_process().succeeds().stdout,
         "Node:\n  Name:   alpha\n  Reason: reboot\n\nService:\n  ID:     web/1\n  Reason: 50% done & more\n\n"
     );
-    let listed: Value = serde_json::from_str(&agent.stdout(&["maint", "-format=json"])).unwrap();
+    let listed = agent.command("maint -format=json").run_in_process().succeeds().json();
     assert_eq!([&listed[0]["Notes"], &listed[1]["ServiceID"]], ["reboot", "web/1"]);
-    assert_eq!(agent.stdout(&["maint", "-disable"]), "Node maintenance is now disabled\n");
     assert_eq!(
-        agent.stdout(&["maint", "-disable", "-service=web/1"]),
+        agent.command("maint -disable").run_in_process().succeeds().stdout,
+        "Node maintenance is now disabled\n"
+    );
+    assert_eq!(
+        agent.command("maint -disable -service=web/1").run_in_process().succeeds().stdout,
         "Service maintenance is now disabled for \"web/1\"\n"
     );
     wait_for_passing(1);
-    assert_eq!(agent.stdout(&["maint"]), "");
-    let (status, _, stderr) = agent.run(&["maint", "-enable", "-service=nope"]);
-    assert!(status == 1 && stderr.contains("nope"), "{stderr}");
+    assert_eq!(agent.command("maint").run_in_process().succeeds().stdout, "");
+    agent.command("maint -enable -service=nope").run_in_process().fails_with(1).stderr_has("nope");
 }
 
 #[test]
 fn register_accepts_standalone_checks() {
-    let agent = Agent::with_store(&json!({}));
+    let agent = Agent::named("alpha").store().start();
     for (file, text, expected) in [
         ("a.json", r#"{"check": {"name": "disk", "ttl": "1h"}}"#, "Registered check: disk\n"),
         ("b.hcl", "check {\n name = \"memory\"\n ttl = \"1h\"\n}\n", "Registered check: memory\n"),
@@ -85,90 +64,94 @@ fn register_accepts_standalone_checks() {
         ),
         ("d.json", r#"{"name": "db", "check": {"ttl": "1h"}}"#, "Registered service: db\n"),
     ] {
-        assert_eq!(agent.register_file(file, text), (0, expected.to_owned(), String::new()));
+        assert_eq!(register_file(&agent, file, text).parts(), (0, expected, ""));
     }
     let half = r#"{"service": {"name": "new"}, "check": {"name": "x", "service_id": "nope", "ttl": "1h"}}"#;
-    let (status, stdout, stderr) = agent.register_file("e.json", half);
-    assert_eq!((status, stdout.as_str()), (1, ""));
+    let Output { stdout, stderr, .. } = register_file(&agent, "e.json", half).fails_with(1);
+    assert_eq!(stdout, "");
     assert!(stderr.ends_with("no service with the ID \"nope\"; nothing was registered\n"), "{stderr}");
-    let checks = agent.get("/v1/agent/checks");
+    let checks = agent.get("/v1/agent/checks").send().json();
     let owners = ["disk", "memory", "ping", "service:db"].map(|id| checks[id]["ServiceID"].as_str());
     assert_eq!(owners, ["", "", "web", "db"].map(Some));
 }
 
 #[test]
 fn register_accepts_ipv6_and_warns_about_other_addresses_with_colons() {
-    let agent = Agent::with_store(&json!({}));
-    assert_eq!(agent.run(&["register", "-name=web", "-address=fd00::1:80"]).2, "");
-    assert_eq!(agent.get("/v1/agent/service/web")["Address"], "fd00::1:80");
-    let (status, _, stderr) = agent.run(&["register", "-name=web", "-address=[fd00::1]"]);
-    assert!(status == 0 && stderr.contains("without brackets"), "{stderr}");
-    let (status, _, stderr) = agent.register_file("a.json", r#"{"name": "web", "address": "x:80"}"#);
-    assert!(status == 0 && stderr.starts_with("Warning: ") && stderr.contains("includes a port"), "{stderr}");
+    let agent = Agent::named("alpha").store().start();
+    agent.command("register -name=web -address=fd00::1:80").run_in_process().without_stderr();
+    assert_eq!(agent.get("/v1/agent/service/web").send().json()["Address"], "fd00::1:80");
+    let output = agent.command("register -name=web -address=[fd00::1]").run_in_process();
+    output.succeeds().stderr_has("without brackets");
+    let output = register_file(&agent, "a.json", r#"{"name": "web", "address": "x:80"}"#).succeeds();
+    assert!(output.stderr_has("includes a port").stderr.starts_with("Warning: "));
 }
 
 #[test]
 fn listing_keys_without_permission_fails() {
-    let agent = Agent::with_store(&config(&[("app", r#"key_prefix "app/" { policy = "write" }"#)]));
+    let rules = config(&[("app", r#"key_prefix "app/" { policy = "write" }"#)]);
+    let agent = Agent::named("alpha").store().config(&rules).start();
     let token = format!("-token={}", secret("app"));
-    agent.stdout(&["kv", "put", &token, "app/a", "1"]);
-    for command in
-        [&["kv", "list"][..], &["kv", "get", "-keys"], &["kv", "get", "-recurse"], &["kv", "export"]]
-    {
+    agent.command("kv put").args([&token, "app/a", "1"]).run_in_process().succeeds();
+    for line in ["kv list", "kv get -keys", "kv get -recurse", "kv export"] {
         for rest in [&[][..], &["app/"], &[&token, "other/"]] {
-            let (status, stdout, stderr) = agent.run(&[command, rest].concat());
-            assert_eq!((status, stdout.as_str()), (1, ""), "{command:?} {rest:?}");
-            assert!(stderr.contains("key:read"), "{stderr}");
+            let output = agent.command(line).args(rest).run_in_process().fails_with(1).stderr_has("key:read");
+            assert_eq!(output.stdout, "", "{line} {rest:?}");
         }
     }
-    assert_eq!(agent.stdout(&["kv", "list", &token]), "app/\n");
-    assert_eq!(agent.stdout(&["kv", "list", &token, "app/none"]), "");
-    assert_eq!(agent.stdout(&["kv", "get", "-recurse", &token, "app/none"]), "");
+    assert_eq!(agent.command("kv list").arg(&token).run_in_process().succeeds().stdout, "app/\n");
+    assert_eq!(agent.command("kv list").args([&token, "app/none"]).run_in_process().succeeds().stdout, "");
+    assert_eq!(
+        agent.command("kv get -recurse").args([&token, "app/none"]).run_in_process().succeeds().stdout,
+        ""
+    );
 }
 
 #[test]
 fn backup_and_restore_count_only_kv_keys() {
-    let agent = Agent::with_store(&json!({}));
+    let agent = Agent::named("alpha").store().start();
     let create_query = |name: &str| {
-        let query = json!({"Name": name, "Service": {"Service": "web"}}).to_string();
-        assert_eq!(request(agent.http, "POST", "/v1/query", &query).status, 200);
+        agent.post("/v1/query", json!({"Name": name, "Service": {"Service": "web"}})).send().ok();
     };
-    let (file, other_dir) = (agent.path("store.snap"), format!("-data-dir={}", agent.path("other")));
-    agent.stdout(&["kv", "put", "a", "1"]);
+    let file = agent.path("store.snap").display().to_string();
+    let other_dir = format!("-data-dir={}", agent.path("other").display());
+    agent.command("kv put a 1").run_in_process().succeeds();
     create_query("saved");
-    assert!(agent.stdout(&["backup", &file]).starts_with("Saved 1 key at index "));
-    assert!(agent.stdout(&["restore", "-check", &file]).starts_with("The backup is intact: 1 key at "));
-    assert!(agent.stdout(&["restore", &other_dir, &file]).ends_with(": 1 written, 0 deleted\n"));
-    agent.stdout(&["kv", "put", "b", "2"]);
+    let saved = agent.command("backup").arg(&file).run_in_process().succeeds();
+    assert!(saved.stdout.starts_with("Saved 1 key at index "));
+    let checked = agent.command("restore -check").arg(&file).run_in_process().succeeds();
+    assert!(checked.stdout.starts_with("The backup is intact: 1 key at "));
+    let copied = agent.command("restore").args([&other_dir, &file]).run_in_process().succeeds();
+    assert!(copied.stdout.ends_with(": 1 written, 0 deleted\n"));
+    agent.command("kv put b 2").run_in_process().succeeds();
     create_query("later");
-    assert!(agent.stdout(&["restore", &file]).ends_with(": 0 written, 1 deleted\n"));
-    until("only the saved query is left", || {
-        agent.get("/v1/query").as_array().unwrap().iter().map(|query| &query["Name"]).eq([&json!("saved")])
-    });
+    let restored = agent.command("restore").arg(&file).run_in_process().succeeds();
+    assert!(restored.stdout.ends_with(": 0 written, 1 deleted\n"));
+    // Only the saved query is left.
+    agent
+        .get("/v1/query")
+        .until(|it| it.json().as_array().unwrap().iter().map(|query| &query["Name"]).eq([&json!("saved")]));
 }
 
 #[test]
 fn errors_do_not_print_control_characters() {
-    let agent = Agent::with_store(&json!({}));
-    let file = agent.path("store.snap");
-    agent.stdout(&["backup", &file]);
+    let agent = Agent::named("alpha").store().start();
+    let file = agent.path("store.snap").display().to_string();
+    agent.command("backup").arg(&file).run_in_process().succeeds();
     // No file can be created below a regular file.
     let odd = format!("{file}/\u{1b}[2J\r/x");
     let data_dir = format!("-data-dir={odd}");
     for words in
         [&["backup", &odd][..], &["restore", &odd], &["restore", &data_dir, &file], &["register", &odd]]
     {
-        let (status, _, stderr) = agent.run(words);
-        assert!(status == 1 && stderr.contains(r"\x1b[2J\r"), "{words:?}: {stderr:?}");
+        let stderr =
+            agent.command("").args(words).run_in_process().fails_with(1).stderr_has(r"\x1b[2J\r").stderr;
         assert!(!stderr.trim_end().contains(char::is_control), "{words:?}: {stderr:?}");
     }
 }
 
 #[test]
 fn top_fits_80_columns_and_says_that_the_agent_is_healthy() {
-    let agent = Agent::with_store(&json!({}));
-    let words = ["top", "-interval=100ms", &format!("-rpc-addr={}", agent.rpc())].map(str::to_owned);
-    let (status, page) = start_tidings(agent.dir.path(), &words).end();
-    assert!(status == Some(0) && page.contains("agent health: healthy (score 0; "), "{page}");
-    assert_fits_80_columns(&page);
+    let agent = Agent::named("alpha").store().start();
+    let top = tidings(&format!("top -interval=100ms -rpc-addr={}", agent.rpc()));
+    assert_fits_80_columns(&top.succeeds().stdout_has("agent health: healthy (score 0; ").stdout);
 }

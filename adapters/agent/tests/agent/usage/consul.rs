@@ -1,13 +1,13 @@
 //! `tidings consul`. `tests/acl/commands.py` compares it with the real command.
 
-use std::os::unix::process::CommandExt as _;
+use std::os::unix::fs::symlink;
 
-use crate::support::commands::Store;
+use crate::kit::{Agent, Command, PROGRAM, tidings};
 
 #[test]
 fn scripts_get_consuls_output() {
-    let agent = Store::start();
-    let file = agent.dir.path().join("backup").display().to_string();
+    let agent = Agent::named("alpha").store().start();
+    let file = agent.path("backup").display().to_string();
     for (line, status, start) in [
         ("services register -name=web -tag=b -tag=a -port=80", 0, "Registered service: web\n"),
         ("catalog services -tags", 0, "web      a,b\n"),
@@ -31,21 +31,23 @@ fn scripts_get_consuls_output() {
         ("connect envoy", 127, ""),
     ] {
         let words = line.split(' ').map(|word| if word == "FILE" { &file } else { word });
-        let (code, stdout, stderr) = agent.run(&["consul"].into_iter().chain(words).collect::<Vec<_>>());
-        assert_eq!((code, stdout.is_empty()), (status, start.is_empty()), "{line}: {stdout}{stderr}");
+        let command = agent.command("consul").args(words).env_remove("TIDINGS_RPC_ADDR");
+        let stdout = command.run_in_process().exits_with(status).stdout;
+        assert_eq!(stdout.is_empty(), start.is_empty(), "{line}: {stdout}");
         assert!(stdout.starts_with(start), "{line}: {stdout}");
     }
 }
 
 #[test]
 fn a_link_gets_the_new_commands_and_keeps_its_released_output() {
-    let agent = Store::start();
-    let linked = |words: &[&str]| {
-        String::from_utf8(agent.command(words).arg0("consul").output().unwrap().stdout).unwrap()
-    };
-    assert_eq!(linked(&["catalog", "datacenters"]), "dc1\n");
-    assert!(linked(&["members", "-filter", "Status==1"]).starts_with("Node "));
-    for command in ["members", "version", "services"] {
-        assert_eq!(linked(&[command]), agent.stdout_of(&[command]));
+    let agent = Agent::named("alpha").store().start();
+    let http = [("TIDINGS_HTTP_ADDR", agent.http().to_string())];
+    symlink(PROGRAM, agent.path("consul")).unwrap();
+    let link = Command::new(agent.path("consul")).envs(http.clone());
+    assert_eq!(link.clone().line("catalog datacenters").run().stdout, "dc1\n");
+    assert!(link.clone().line("members -filter Status==1").run().stdout.starts_with("Node "));
+    for line in ["members", "version", "services"] {
+        let expected = tidings(line).envs(http.clone()).run_in_process().succeeds().without_stderr();
+        assert_eq!(link.clone().line(line).run().stdout, expected.stdout);
     }
 }

@@ -5,28 +5,17 @@ mod consul;
 #[cfg(target_os = "linux")]
 mod terminal;
 
-use std::ffi::OsString;
-
 use crate::golden::agent::{MockAgent, Script};
+use crate::kit::{Command, Output, own_addr, tidings};
 
-/// Runs the program in this process, and returns its exit status, stdout and stderr.
-fn run_with(words: &[&str], variables: &[(&str, &str)]) -> (u8, String, String) {
-    let words: Vec<OsString> = words.iter().map(OsString::from).collect();
-    let env = |name: &str| variables.iter().find(|it| it.0 == name).map(|it| it.1.to_owned());
-    let (mut stdout, mut stderr) = (Vec::new(), Vec::new());
-    let status = tidings::cli::run(&words, &env, &mut stdout, &mut stderr);
-    (status, String::from_utf8(stdout).unwrap(), String::from_utf8(stderr).unwrap())
-}
-
-/// Runs a command that must not need an agent. Nothing listens on the addresses that it gets.
-fn run(line: &str) -> (u8, String, String) {
-    let nowhere = crate::support::own_addr().to_string();
-    let variables = [("TIDINGS_HTTP_ADDR", &*nowhere), ("TIDINGS_RPC_ADDR", &*nowhere)];
-    run_with(&line.split(' ').collect::<Vec<_>>(), &variables)
+/// A command that must not need an agent. Nothing listens on the addresses that it gets.
+fn offline(line: &str) -> Command {
+    let nowhere = own_addr().to_string();
+    tidings(line).envs([("TIDINGS_HTTP_ADDR", &nowhere), ("TIDINGS_RPC_ADDR", &nowhere)])
 }
 
 fn command_names() -> Vec<String> {
-    let (_, list, _) = run("help");
+    let list = offline("help").run_in_process().stdout;
     let names = list.lines().filter_map(|line| line.strip_prefix("    ")?.split("  ").next());
     names.map(str::to_owned).collect()
 }
@@ -51,8 +40,8 @@ fn every_consul_command_exists_or_gets_short_advice() {
         }
         for line in [name.to_owned(), format!("{name} list -x"), format!("{name} -h"), format!("help {name}")]
         {
-            let (status, stdout, advice) = run(&line);
-            assert_eq!((status, stdout.as_str()), (127, ""), "{line}");
+            let Output { stdout, stderr: advice, .. } = offline(&line).run_in_process().fails_with(127);
+            assert_eq!(stdout, "", "{line}");
             assert!(advice.starts_with(&format!("\"{name}\" is a Consul command. ")), "{advice}");
             assert!(advice.contains("->  tidings ") || advice.contains("no equivalent"), "{advice}");
             assert!(advice.lines().count() <= 8, "{advice}");
@@ -72,8 +61,7 @@ fn the_advice_names_the_equivalent() {
         ("services register -name=web", "tidings register -name=NAME"),
         ("services deregister -id=web", "tidings deregister ID"),
     ] {
-        let (status, _, advice) = run(line);
-        assert!(status == 127 && advice.contains(equivalent), "{line}: {advice}");
+        offline(line).run_in_process().fails_with(127).stderr_has(equivalent);
     }
 }
 
@@ -81,17 +69,17 @@ fn the_advice_names_the_equivalent() {
 fn all_help_fits_80_columns() {
     let names = command_names();
     assert!(names.len() > 50, "{names:?}");
-    assert_fits_80_columns(&run("help").1);
+    assert_fits_80_columns(&offline("help").run_in_process().stdout);
     for name in names.iter().map(String::as_str).chain(["kv", "session", "token"]) {
-        let (status, help, _) = run(&format!("help {name}"));
-        assert!(status == 0 && help.starts_with("Usage: "), "{name}: {help}");
+        let help = offline(&format!("help {name}")).run_in_process().succeeds().stdout;
+        assert!(help.starts_with("Usage: "), "{name}: {help}");
         assert_fits_80_columns(&help);
     }
 }
 
 #[test]
 fn wrapped_help_keeps_every_word() {
-    let help = run("help lock").1.split_whitespace().collect::<Vec<_>>().join(" ");
+    let help = offline("help lock").run_in_process().stdout.split_whitespace().collect::<Vec<_>>().join(" ");
     for text in [
         "releases the lock when the command exits. If the lock is lost",
         "--n <NUMBER> Maximum number of processes that can hold the lock at once; all of them must pass the same -n \
@@ -104,7 +92,7 @@ fn wrapped_help_keeps_every_word() {
 
 #[test]
 fn agent_flags_are_grouped_by_topic() {
-    let (_, help, _) = run("help agent");
+    let help = offline("help agent").run_in_process().stdout;
     for (flag, heading) in [
         ("-retry-join=", "Joining a cluster:"),
         ("-recursor=", "DNS:"),
@@ -124,18 +112,23 @@ const DASHES: [&str; 7] =
 #[test]
 fn every_command_rejects_a_flag_with_a_pasted_dash() {
     for name in command_names() {
-        let (_, help, _) = run(&format!("help {name}"));
+        let help = offline(&format!("help {name}")).run_in_process().stdout;
         // The agent has its own parser, and `keygen` and `version` have no flags.
         let flag = help.lines().find_map(|line| line.strip_prefix("  --")?.split([' ', '[']).next());
         for (dash, flag) in DASHES.iter().cycle().zip(flag.into_iter().chain(["help", "h"]).cycle()).take(21)
         {
-            let (status, _, stderr) = run(&format!("{name} {dash}{flag}"));
+            let stderr = offline(&format!("{name} {dash}{flag}")).run_in_process().fails_with(1).stderr;
             let advice = format!("begins with a typographic dash; retype it with a plain hyphen: -{flag}\n");
-            assert!(status == 1 && stderr.ends_with(&advice), "{name} {dash}{flag}: {stderr}");
+            assert!(stderr.ends_with(&advice), "{name} {dash}{flag}: {stderr}");
         }
     }
-    assert!(run("\u{2014}version").2.ends_with("plain hyphen: --version\n"));
-    assert!(run("event \u{ff0d}coalesce\u{ff1d}false deploy").2.ends_with("plain hyphen: -coalesce=false\n"));
+    assert!(offline("\u{2014}version").run_in_process().stderr.ends_with("plain hyphen: --version\n"));
+    assert!(
+        offline("event \u{ff0d}coalesce\u{ff1d}false deploy")
+            .run_in_process()
+            .stderr
+            .ends_with("plain hyphen: -coalesce=false\n")
+    );
     for dash in DASHES {
         let error = tidings::config::Flags::parse([format!("{dash}dev")]).unwrap_err();
         assert!(format!("{error:?}").contains("typographic dash; use -dev"), "{error:?}");
@@ -146,29 +139,28 @@ fn every_command_rejects_a_flag_with_a_pasted_dash() {
 fn a_pasted_flag_after_the_event_name_gets_the_same_warning_as_a_plain_one() {
     let send = |words: &[&str]| {
         let agent = MockAgent::start(Script::default());
-        let (status, _, stderr) = run_with(words, &[("TIDINGS_RPC_ADDR", &agent.addr().to_string())]);
-        assert_eq!(status, 0, "{stderr}");
-        stderr
+        let command = tidings("event").args(words).env("TIDINGS_RPC_ADDR", agent.addr().to_string());
+        command.run_in_process().succeeds().stderr
     };
     for dash in DASHES.into_iter().chain(["-", "-\u{2013}", "\u{2013}\u{2013}"]) {
         let flag = format!("{dash}coalesce=false");
-        let warning = send(&["event", "deploy", &flag]);
+        let warning = send(&["deploy", &flag]);
         assert!(
             warning.starts_with(&format!("Warning: {flag} is treated as an argument, not a flag")),
             "{warning}"
         );
     }
-    assert_eq!(send(&["event", "deploy", "\u{2013}5 degrees"]), "");
-    assert_eq!(send(&["event", "--", "deploy", "\u{2013}help"]), "");
+    assert_eq!(send(&["deploy", "\u{2013}5 degrees"]), "");
+    assert_eq!(send(&["--", "deploy", "\u{2013}help"]), "");
 }
 
 #[test]
 fn a_flag_in_place_of_a_value_or_program_gets_a_warning() {
     for line in ["kv put key -cas", "kv put key \u{2013}cas", "lock key \u{ff0d}n=2 true"] {
-        assert!(run(line).2.contains(" is treated as an argument, not a flag"), "{line}");
+        offline(line).run_in_process().stderr_has(" is treated as an argument, not a flag");
     }
     for line in ["kv put -- key -cas", "lock key echo -n"] {
-        assert!(!run(line).2.contains("Warning"), "{line}");
+        assert!(!offline(line).run_in_process().stderr.contains("Warning"), "{line}");
     }
 }
 
@@ -176,8 +168,7 @@ fn a_flag_in_place_of_a_value_or_program_gets_a_warning() {
 fn register_rejects_an_address_with_a_port() {
     for address in ["x:80", "10.0.0.1:80", "[fd00::1]:80", ":80", "x:http"] {
         for line in ["register -name=web -address=@", "register -keep -name=web -address=@ true"] {
-            let (status, _, stderr) = run(&line.replace('@', address));
-            assert!(status == 1 && stderr.contains("includes a port"), "{address}: {stderr}");
+            offline(&line.replace('@', address)).run_in_process().fails_with(1).stderr_has("includes a port");
         }
     }
 }
@@ -191,7 +182,7 @@ fn maint_rejects_conflicting_flags() {
         ("-enable -service=", "-service is empty. To change the whole node, omit -service."),
         ("-enable web", "Error: Unexpected argument \"web\""),
     ] {
-        let (status, _, stderr) = run(&format!("maint {flags}"));
-        assert_eq!((status, stderr.lines().last()), (1, Some(error)));
+        let output = offline(&format!("maint {flags}")).run_in_process().fails_with(1);
+        assert_eq!(output.stderr.lines().last(), Some(error));
     }
 }

@@ -1,33 +1,35 @@
 //! What a person at a terminal sees.
 
-use std::process::Command;
+use crate::kit::{Agent, Command, Output, PROGRAM, needs};
 
-use crate::support::commands::Store;
-
-/// Runs a command on a pseudoterminal, and returns its exit status and output.
-fn typed(agent: &Store, line: &str, no_color: &str) -> (i32, String) {
-    let (program, mut script) = (agent.command(&[]), Command::new("script"));
-    script
-        .envs(program.get_envs().filter_map(|(name, value)| Some((name, value?))))
-        .env("PROGRAM", program.get_program());
-    script.envs([("TERM", "xterm"), ("NO_COLOR", no_color), ("SHELL", "/bin/sh")]);
-    let output = script.args(["-qec", &format!("\"$PROGRAM\" {line}"), "/dev/null"]).output().unwrap();
-    (output.status.code().unwrap(), String::from_utf8(output.stdout).unwrap().replace('\r', ""))
+/// Runs a command on a pseudoterminal. Both of its streams become stdout, without carriage returns.
+fn typed(agent: &Agent, line: &str, no_color: &str) -> Output {
+    let mut output = Command::new("script")
+        .args(["-qec", &format!("\"$TIDINGS\" {line}"), "/dev/null"])
+        .envs([("TIDINGS", PROGRAM), ("TERM", "xterm"), ("NO_COLOR", no_color), ("SHELL", "/bin/sh")])
+        .env("TIDINGS_HTTP_ADDR", agent.http().to_string())
+        .run();
+    output.stdout.retain(|c| c != '\r');
+    output
 }
 
 #[test]
 fn only_a_terminal_gets_headings_and_color() {
-    let agent = Store::start();
-    assert!(typed(&agent, "members", "").1.contains("\x1b[32malive\x1b[0m"));
-    let (_, plain) = typed(&agent, "members", "1");
+    needs!(SCRIPT);
+    let agent = Agent::named("alpha").store().start();
+    typed(&agent, "members", "").stdout_has("\x1b[32malive\x1b[0m");
+    let plain = typed(&agent, "members", "1").stdout;
     assert!(plain.starts_with("NAME ") && !plain.contains('\x1b'), "{plain}");
-    assert_eq!(typed(&agent, "members | cat", "").1, agent.stdout_of(&["members"]));
+    let piped =
+        agent.command("members").env_remove("TIDINGS_RPC_ADDR").run_in_process().succeeds().without_stderr();
+    assert_eq!(typed(&agent, "members | cat", "").stdout, piped.stdout);
 }
 
 #[test]
 fn errors_are_short_and_say_what_to_do() {
-    let agent = Store::start();
-    agent.stdout_of(&["register", "-name=web"]);
+    needs!(SCRIPT);
+    let agent = Agent::named("alpha").store().start();
+    agent.command("register -name=web").run_in_process().succeeds().without_stderr();
     for (line, status, advice) in [
         ("memebers", 127, "did you mean members?"),
         ("members -fromat=json", 1, "did you mean -format?"),
@@ -41,10 +43,7 @@ fn errors_are_short_and_say_what_to_do() {
         ("members -tag web", 1, "KEY=VALUE"),
         ("register web", 1, "-name=web"),
     ] {
-        let (code, text) = typed(&agent, line, "1");
-        assert!(
-            code == status && text.contains(advice) && text.lines().count() <= 3,
-            "{line}: {code} {text}"
-        );
+        let output = typed(&agent, line, "1").fails_with(status).stdout_has(advice);
+        assert!(output.stdout.lines().count() <= 3, "{output}");
     }
 }
