@@ -1,3 +1,0 @@
-//! The `remote_commands` tests that need other programs, root or long timers.
-
-mod selection;
