@@ -2,38 +2,27 @@
 
 use serde_json::json;
 
-use super::http;
-use super::server::{Etcd, is_installed};
-use crate::support::web::{get, put, send};
-use crate::support::{Spec, agent};
+use crate::kit::etcd::Etcd;
+use crate::kit::{Agent, Http as _, needs};
 
 #[tokio::test]
 async fn a_revoked_manager_can_neither_read_nor_create_tokens_through_another_agent() {
-    if !is_installed() {
-        return;
-    }
+    needs!(ETCD, ETCDCTL);
     let etcd = Etcd::alone(&[]);
-    let file = etcd.dir().join("acl.json");
     let config = json!({
         "access": {"api": true}, "initial_management_token": "root", "rpc_auth": "key",
         "store": format!("etcd://{}", etcd.client),
     });
-    std::fs::write(&file, config.to_string()).unwrap();
-    let flags = ["-http-addr=127.0.0.1:0", &format!("-config-file={}", file.display())];
-    let agents = [agent(&Spec::new("a", &flags)).await, agent(&Spec::new("b", &flags)).await];
-    let [a, b] = agents.each_ref().map(http);
+    let a = Agent::named("a").config(&config).start_in_process().await;
+    let b = Agent::named("b").config(&config).start_in_process().await;
     let manager = r#"{"Policies": [{"Name": "global-management"}]}"#;
     for (method, path, body) in
         [("PUT", "acl/token", manager), ("GET", "acl/tokens", ""), ("GET", "snapshot", "")]
     {
-        let token = put(a, "/v1/acl/token?token=root", manager).await.json();
+        let token = a.put("/v1/acl/token?token=root", manager).await.json();
         let [id, secret] = ["AccessorID", "SecretID"].map(|field| token[field].as_str().unwrap());
-        assert_eq!(get(b, &format!("/v1/acl/tokens?token={secret}")).await.status, 200);
-        assert_eq!(send(a, "DELETE", &format!("/v1/acl/token/{id}?token=root"), &[], "").await.status, 200);
-        assert_eq!(
-            send(b, method, &format!("/v1/{path}?token={secret}"), &[], body).await.status,
-            403,
-            "{path}"
-        );
+        b.get(&format!("/v1/acl/tokens?token={secret}")).await.ok();
+        a.delete(&format!("/v1/acl/token/{id}?token=root")).await.ok();
+        b.request(method, &format!("/v1/{path}?token={secret}")).body(body).await.has_status(403);
     }
 }

@@ -1,17 +1,13 @@
 //! Locks and elections when etcd revokes a live lease, has a paused member, or is full.
 
-use std::fs::{self, File};
-use std::net::SocketAddr;
-use std::process::Command;
 use std::time::{Duration, Instant};
 
-use serde_json::{Value, json};
+use serde_json::json;
 use tidings_client::discovery::Discovery;
-use tidings_test_support::wait::until;
 
-use super::server::{Etcd, is_installed, leader};
-use crate::support::web::request;
-use crate::support::{Process, start_alpha};
+use crate::kit::etcd::{Etcd, leader};
+use crate::kit::wait::until;
+use crate::kit::{Agent, Http as _, Process, needs};
 
 /// A command that takes 1.5 s to exit.
 const SLOW_EXIT: &str =
@@ -20,7 +16,7 @@ const FULL: &str = "database space exceeded";
 
 /// etcd, and an agent that uses it as its store.
 struct Setup {
-    agent: Process,
+    agent: Agent,
     members: Vec<Etcd>,
     url: String,
 }
@@ -29,42 +25,30 @@ impl Setup {
     fn new(members: Vec<Etcd>) -> Setup {
         let hosts: Vec<&str> = members.iter().map(|member| &*member.client).collect();
         let url = format!("etcd://{}", hosts.join(","));
-        let agent = start_alpha(members[0].dir(), &["-http-addr=127.0.0.1:0", &format!("-store={url}")]);
+        let agent = Agent::named("alpha").arg(format!("-store={url}")).start();
         Setup { agent, members, url }
-    }
-
-    fn http(&self) -> SocketAddr {
-        self.agent.shown("HTTP addr")
     }
 
     /// The URLs for elections directly in etcd, and through the agent.
     fn stores(&self) -> [String; 2] {
-        [self.url.clone(), format!("tidings://{}", self.http())]
+        [self.url.clone(), format!("tidings://{}", self.agent.http())]
     }
 
     /// Starts `tidings` with space-separated flags, a name and a script, whose `$0` is the name.
-    fn run(&self, flags: &str, name: &str, script: &str) -> Process {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_tidings"));
-        command.args(flags.split(' ')).args([name, "sh", "-c", script, name]);
-        command.env("TIDINGS_HTTP_ADDR", self.http().to_string());
-        Process::spawn_with_stderr(command.current_dir(self.members[0].dir()))
-    }
-
-    fn put(&self, path: &str, body: &str) -> Value {
-        request(self.http(), "PUT", path, body).json()
+    fn candidate(&self, flags: &str, name: &str, script: &str) -> Process {
+        self.agent.command(flags).args([name, "sh", "-c", script, name]).merged().spawn()
     }
 
     fn create_lease(&self, name: &str) -> String {
-        let session = self.put("/v1/session/create", &json!({ "Name": name, "Lease": "60s" }).to_string());
+        let session =
+            self.agent.put("/v1/session/create", json!({ "Name": name, "Lease": "60s" })).send().json();
         session["ID"].as_str().unwrap().to_owned()
     }
 }
 
 #[test]
 fn after_a_revoked_lease_the_next_command_starts_once_the_old_one_has_exited() {
-    if !is_installed() {
-        return;
-    }
+    needs!(ETCD, ETCDCTL);
     let setup = Setup::new(vec![Etcd::alone(&[])]);
     let etcd = &setup.members[0];
     // Without -once the old leader campaigns again, and may win.
@@ -75,26 +59,24 @@ fn after_a_revoked_lease_the_next_command_starts_once_the_old_one_has_exited() {
         ("lock", "lock -shell=false"),
         ("two", "lock -n=2 -shell=false"),
     ];
-    let second_holder = setup.run("lock -n=2 -name=other -shell=false", "two", "echo up; sleep 600");
+    let second_holder = setup.candidate("lock -n=2 -name=other -shell=false", "two", "echo up; sleep 600");
     second_holder.wait_for("up", 1);
-    let holders = jobs.map(|(name, flags)| setup.run(flags, name, SLOW_EXIT));
+    let holders = jobs.map(|(name, flags)| setup.candidate(flags, name, SLOW_EXIT));
     holders.iter().for_each(|holder| holder.wait_for("up", 1));
     let leases = jobs.map(|(name, _)| etcd.leases_of(name).unwrap()[0]);
-    let next = jobs.map(|(name, flags)| setup.run(flags, name, "echo started >> $0; echo up"));
+    let next = jobs.map(|(name, flags)| setup.candidate(flags, name, "echo started >> $0; echo up"));
     until("the successors wait", || jobs.iter().all(|(name, _)| etcd.leases_of(name).unwrap().len() == 2));
     assert!(leases.into_iter().all(|lease| etcd.revoke(lease)));
     for ((name, _), next) in jobs.into_iter().zip(next) {
         next.wait_for("up", 1);
-        let log = fs::read_to_string(etcd.dir().join(name)).unwrap();
+        let log = setup.agent.read(name);
         assert!(log.starts_with("exited\nstarted\n"), "{name}: {log}");
     }
 }
 
 #[tokio::test]
 async fn a_successor_waits_for_a_revoked_leader_that_never_resigns() {
-    if !is_installed() {
-        return;
-    }
+    needs!(ETCD, ETCDCTL);
     let setup = Setup::new(vec![Etcd::alone(&[])]);
     let etcd = &setup.members[0];
     let check = async |url: &str, name: &str| {
@@ -111,15 +93,13 @@ async fn a_successor_waits_for_a_revoked_leader_that_never_resigns() {
 
 #[test]
 fn an_expired_lease_is_not_waited_for_twice() {
-    if !is_installed() {
-        return;
-    }
+    needs!(ETCD, ETCDCTL);
     let setup = Setup::new(vec![Etcd::alone(&[])]);
     let flags = setup.stores().map(|url| format!("elect -ttl=10s -store={url}"));
     let jobs = [("direct", &flags[0]), ("agent", &flags[1])];
-    let leaders = jobs.map(|(name, flags)| setup.run(flags, name, "echo up; sleep 600"));
+    let leaders = jobs.map(|(name, flags)| setup.candidate(flags, name, "echo up; sleep 600"));
     leaders.iter().for_each(|leader| leader.wait_for("up", 1));
-    let next = jobs.map(|(name, flags)| setup.run(flags, name, "echo up"));
+    let next = jobs.map(|(name, flags)| setup.candidate(flags, name, "echo up"));
     let has_two_candidates = |name| setup.members[0].leases_of(name).unwrap().len() == 2;
     until("the successors wait", || jobs.iter().all(|(name, _)| has_two_candidates(name)));
     leaders.iter().for_each(|leader| leader.signal("KILL"));
@@ -131,24 +111,23 @@ fn an_expired_lease_is_not_waited_for_twice() {
 
 #[test]
 fn the_api_frees_the_lock_of_a_revoked_lease_at_once() {
-    if !is_installed() {
-        return;
-    }
+    needs!(ETCD, ETCDCTL);
     let setup = Setup::new(vec![Etcd::alone(&[])]);
     let (etcd, next) = (&setup.members[0], setup.create_lease("next"));
     for key in ["delete", "destroy", "release"] {
         let session = setup.create_lease(&format!("Candidate for {key:?}"));
-        let acquire = |session: &str| setup.put(&format!("/v1/kv/{key}?acquire={session}"), "");
+        let acquire =
+            |session: &str| setup.agent.put(&format!("/v1/kv/{key}?acquire={session}"), "").send().json();
         assert_eq!(acquire(&session), true);
         // The hold record as version 0.2.0 writes it. The renewal upgrades it.
         etcd.ctl(&["put", &format!("tidings/v1/h/{session}/{key}"), "\u{1}"]);
-        setup.put(&format!("/v1/session/renew/{session}"), "");
+        setup.agent.put(&format!("/v1/session/renew/{session}"), "").send().json();
         assert!(etcd.revoke(etcd.leases_of(key).unwrap()[0]));
 
         assert_eq!(acquire(&next), false, "{key}");
-        assert_eq!(setup.put(&format!("/v1/kv/{key}"), "a note"), true);
+        assert_eq!(setup.agent.put(&format!("/v1/kv/{key}"), "a note").send().json(), true);
         let check = json!([{ "KV": { "Verb": "check-session", "Key": key, "Session": session } }]);
-        assert_eq!(request(setup.http(), "PUT", "/v1/txn", &check.to_string()).status, 409);
+        setup.agent.put("/v1/txn", &check).send().has_status(409);
         assert_eq!(acquire(&next), false, "{key}");
 
         let (method, path) = match key {
@@ -156,16 +135,14 @@ fn the_api_frees_the_lock_of_a_revoked_lease_at_once() {
             "destroy" => ("PUT", format!("/v1/session/destroy/{session}")),
             _ => ("PUT", format!("/v1/kv/{key}?release={session}")),
         };
-        assert_eq!(request(setup.http(), method, &path, "").json(), true);
+        assert_eq!(setup.agent.request(method, &path).send().json(), true);
         assert_eq!(acquire(&next), true, "{key}");
     }
 }
 
 #[test]
 fn renewals_move_away_from_a_paused_member() {
-    if !is_installed() {
-        return;
-    }
+    needs!(ETCD, ETCDCTL);
     let mut members = Etcd::members(3);
     // Clients begin with a follower, and move on to etcd's leader.
     let etcd_leader = leader(&members);
@@ -174,55 +151,42 @@ fn renewals_move_away_from_a_paused_member() {
     let session = setup.create_lease("renewed");
     setup.members[0].signal("STOP");
     let paused = Instant::now();
-    assert_eq!(setup.put(&format!("/v1/session/renew/{session}"), "")[0]["ID"], *session);
+    assert_eq!(setup.agent.put(&format!("/v1/session/renew/{session}"), "").send().json()[0]["ID"], *session);
     // Waiting for the member's timeout would take 3 s.
     assert!(paused.elapsed() < Duration::from_secs(3), "{:?}", paused.elapsed());
     setup.members[0].signal("CONT");
 
     // Each command outlasts the lead that its last renewal before the pause has confirmed.
-    let elect = |url| setup.run(&format!("elect -once -ttl=10s -store={url}"), "job", "echo up; sleep 9");
+    let elect =
+        |url| setup.candidate(&format!("elect -once -ttl=10s -store={url}"), "job", "echo up; sleep 9");
     let leaders = setup.stores().map(elect);
     leaders.iter().for_each(|leader| leader.wait_for("up", 1));
     setup.members[leader(&setup.members)].signal("STOP");
     for leader in leaders {
-        let (status, printed) = leader.end();
-        assert_eq!(status, Some(0), "{printed}");
+        leader.end().succeeds();
     }
 }
 
 #[test]
 fn a_full_etcd_is_reported_and_keeps_its_leaders() {
-    if !is_installed() {
-        return;
-    }
+    needs!(ETCD, ETCDCTL);
     let setup = Setup::new(vec![Etcd::alone(&["--quota-backend-bytes=1000000"])]);
     let etcd = &setup.members[0];
     let elect = setup.stores().map(|url| format!("elect -once -ttl=8s -store={url}"));
     let script = "echo up; until [ -e filled ]; do sleep 0.1; done; sleep 7; echo survived";
-    let leaders = elect.each_ref().map(|flags| setup.run(flags, "old", script));
+    let leaders = elect.each_ref().map(|flags| setup.candidate(flags, "old", script));
     leaders.iter().for_each(|leader| leader.wait_for("up", 1));
-    let waiting = setup.run(&elect[1], "old", "true");
+    let waiting = setup.candidate(&elect[1], "old", "true");
     until("a successor waits", || etcd.leases_of("old").unwrap().len() == 3);
-    let filler = etcd.dir().join("filler");
-    fs::write(&filler, "x".repeat(100_000)).unwrap();
-    while etcd
-        .command(&["put", "filler"])
-        .stdin(File::open(&filler).unwrap())
-        .output()
-        .unwrap()
-        .status
-        .success()
-    {}
-    fs::write(etcd.dir().join("filled"), "").unwrap();
+    let fill = etcd.command(&["put", "filler"]).stdin("x".repeat(100_000));
+    while fill.run().is_success() {}
+    setup.agent.write("filled", "");
 
-    let (status, printed) = setup.run("lock -timeout=3s", "new", "true").end();
+    let printed = setup.candidate("lock -timeout=3s", "new", "true").end().fails_with(1).stdout;
     let last = printed.lines().last().unwrap_or_default();
-    assert!(
-        status == Some(1) && last.starts_with("Error: could not acquire") && last.contains(FULL),
-        "{printed}"
-    );
+    assert!(last.starts_with("Error: could not acquire") && last.contains(FULL), "{printed}");
     for flags in &elect {
-        let candidate = setup.run(flags, "new", "true");
+        let candidate = setup.candidate(flags, "new", "true");
         candidate.wait_for(FULL, 1);
         candidate.wait_for("--auto-compaction-retention", 1);
     }

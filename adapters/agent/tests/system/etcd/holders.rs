@@ -3,22 +3,20 @@
 use chrono::{DateTime, SubsecRound as _, Utc};
 use serde_json::json;
 
-use super::server::{Etcd, is_installed};
-use super::{http, on};
-use crate::support::web::{get, put};
+use super::on;
+use crate::kit::etcd::Etcd;
+use crate::kit::{Http as _, needs};
 
 #[tokio::test]
 async fn a_lock_shows_its_host_and_time_at_another_agent() {
-    if !is_installed() {
-        return;
-    }
+    needs!(ETCD, ETCDCTL);
     let etcd = Etcd::alone(&[]);
     let store = format!("etcd://{}", etcd.client);
     let (alpha, beta) = (on("alpha", &store).await, on("beta", &store).await);
-    let created = put(http(&beta), "/v1/session/create", r#"{"Lease": "1h"}"#).await.json();
+    let created = beta.put("/v1/session/create", r#"{"Lease": "1h"}"#).await.json();
     let (session, before) = (created["ID"].as_str().unwrap(), Utc::now().trunc_subsecs(0));
-    assert_eq!(put(http(&beta), &format!("/v1/kv/job?acquire={session}"), "").await.text(), "true");
-    let locks = get(http(&alpha), "/v1/session/locks?detailed").await.json();
+    assert_eq!(beta.put(&format!("/v1/kv/job?acquire={session}"), "").await.text(), "true");
+    let locks = alpha.get("/v1/session/locks?detailed").await.json();
     let since = &locks[session][0]["Since"];
     assert_eq!(locks, json!({ session: [{"Key": "job", "Agent": "beta", "Since": since, "Exact": true}] }));
     assert!((before..=Utc::now()).contains(&since.as_str().unwrap().parse::<DateTime<Utc>>().unwrap()));

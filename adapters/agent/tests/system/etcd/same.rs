@@ -8,10 +8,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value, json};
 
-use super::server::{Etcd, is_installed};
-use super::{http, on};
-use crate::support::web::{get, put};
-use crate::support::{Spec, agent};
+use super::on;
+use crate::kit::etcd::Etcd;
+use crate::kit::{Agent, Http as _, needs};
 
 /// Transactions of up to five steps.
 const ROUNDS: usize = 250;
@@ -60,7 +59,7 @@ impl Side {
     }
 
     async fn begin(&mut self, body: &Value) {
-        let created = put(self.addr, "/v1/session/create", &body.to_string()).await.json();
+        let created = self.addr.put("/v1/session/create", body).await.json();
         self.sessions.push(created["ID"].as_str().expect("a session").to_owned());
     }
 
@@ -84,7 +83,7 @@ impl Side {
     }
 
     async fn all(&mut self) -> Vec<Map<String, Value>> {
-        let found = get(self.addr, "/v1/kv/?recurse").await;
+        let found = self.addr.get("/v1/kv/?recurse").await;
         let found = if found.status == 404 { json!([]) } else { found.json() };
         let found: Vec<Map<String, Value>> = serde_json::from_value(found).unwrap();
         let indexes =
@@ -147,14 +146,11 @@ impl Pairs {
 
 #[tokio::test]
 async fn random_transactions_get_the_same_answers_here_and_from_etcd() {
-    if !is_installed() {
-        return;
-    }
-    let (etcd, dir) = (Etcd::alone(&[]), tempfile::tempdir().unwrap());
-    let data = format!("-data-dir={}", dir.path().display());
-    let local = agent(&Spec::new("alpha", &["-http-addr=127.0.0.1:0", "-store", &data])).await;
+    needs!(ETCD, ETCDCTL);
+    let etcd = Etcd::alone(&[]);
+    let local = Agent::named("alpha").store().start_in_process().await;
     let remote = on("alpha", &format!("etcd://{}", etcd.client)).await;
-    let mut sides = [Side::new(http(&local)), Side::new(http(&remote))];
+    let mut sides = [Side::new(local.http()), Side::new(remote.http())];
     let (mut dice, mut pairs) = (Dice(7), Pairs::default());
     for round in 0..ROUNDS {
         let count = sides[0].sessions.len();
@@ -169,7 +165,7 @@ async fn random_transactions_get_the_same_answers_here_and_from_etcd() {
             let session = dice.below(count);
             for side in &sides {
                 let path = format!("/v1/session/destroy/{}", side.sessions[session]);
-                assert_eq!(put(side.addr, &path, "").await.text(), "true");
+                assert_eq!(side.addr.put(&path, "").await.text(), "true");
             }
         }
         let count = sides[0].sessions.len();
@@ -177,7 +173,7 @@ async fn random_transactions_get_the_same_answers_here_and_from_etcd() {
         let mut answers = Vec::new();
         for side in &sides {
             let body: Value = steps.iter().map(|step| side.step(step)).collect();
-            let answer = put(side.addr, "/v1/txn", &body.to_string()).await;
+            let answer = side.addr.put("/v1/txn", &body).await;
             answers.push((answer.status, side.plain(&answer.text())));
         }
         assert_eq!(answers[0], answers[1], "round {round}: {steps:#?}");

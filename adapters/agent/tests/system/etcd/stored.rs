@@ -1,12 +1,13 @@
 //! Records that a released agent wrote to etcd are still read.
 
 use std::fs;
+use std::net::SocketAddr;
 
 use serde_json::{Value, json};
 
-use super::server::{Etcd, is_installed};
-use crate::support::web::request;
-use crate::support::{Process, start_alpha, until};
+use crate::kit::etcd::Etcd;
+use crate::kit::wait::until;
+use crate::kit::{Agent, AgentBuilder, Http as _, needs};
 
 const STORED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored");
 
@@ -21,28 +22,28 @@ fn without_indexes(mut list: Value) -> Value {
 
 #[test]
 fn an_agent_serves_the_keys_and_sessions_of_915e74c() {
-    if is_installed() {
-        serve_the_keys_and_sessions("915e74c", &Etcd::alone(&[]), &[]);
-    }
+    needs!(ETCD, ETCDCTL);
+    let etcd = Etcd::alone(&[]);
+    let _agent = serve_the_keys_and_sessions("915e74c", &etcd, Agent::named("alpha"));
 }
 
 #[test]
 fn an_agent_serves_the_keys_and_sessions_of_0_6_0_and_keeps_the_id_of_the_store() {
-    if !is_installed() {
-        return;
-    }
+    needs!(ETCD, ETCDCTL);
     let etcd = Etcd::alone(&[]);
-    fs::write(etcd.dir().join("backups.hcl"), r#"backup_dir = "backups" backup_interval = "1s""#).unwrap();
-    let _agent = serve_the_keys_and_sessions("0.6.0", &etcd, &["-config-file=backups.hcl"]);
+    let agent = Agent::named("alpha")
+        .file("backups.hcl", r#"backup_dir = "backups" backup_interval = "1s""#)
+        .flags("-config-file=backups.hcl");
+    let agent = serve_the_keys_and_sessions("0.6.0", &etcd, agent);
     let name = fs::read_to_string(format!("{STORED}/0.6.0/answers/etcd-backups.txt")).unwrap();
     let (_, id) = name.trim().rsplit_once('-').unwrap();
     until("a backup has the same ID in its name", || {
-        let mut files = fs::read_dir(etcd.dir().join("backups")).into_iter().flatten().flatten();
+        let mut files = fs::read_dir(agent.path("backups")).into_iter().flatten().flatten();
         files.any(|it| it.file_name().to_string_lossy().ends_with(id))
     });
 }
 
-fn serve_the_keys_and_sessions(release: &str, etcd: &Etcd, flags: &[&str]) -> Process {
+fn serve_the_keys_and_sessions(release: &str, etcd: &Etcd, agent: AgentBuilder) -> Agent {
     let stored = |name: &str| -> Value {
         serde_json::from_slice(&fs::read(format!("{STORED}/{release}/{name}")).unwrap()).unwrap()
     };
@@ -51,15 +52,14 @@ fn serve_the_keys_and_sessions(release: &str, etcd: &Etcd, flags: &[&str]) -> Pr
     records.sort_by_key(|record| record["create_revision"].as_u64());
     for record in records {
         // A reserved key has a zero byte, which a command line cannot carry.
-        let body = json!({"key": record["key"], "value": record["value"]}).to_string();
-        assert_eq!(request(etcd.client.parse().unwrap(), "POST", "/v3/kv/put", &body).status, 200);
+        let body = json!({"key": record["key"], "value": record["value"]});
+        etcd.client.parse::<SocketAddr>().unwrap().post("/v3/kv/put", body).send().ok();
     }
-    let store = format!("-store=etcd://{}", etcd.client);
-    let agent = start_alpha(etcd.dir(), &[&["-http-addr=127.0.0.1:0", &store], flags].concat());
+    let agent = agent.arg(format!("-store=etcd://{}", etcd.client)).start();
     for (path, answer) in
         [("/v1/kv/?recurse", "answers/etcd-keys.json"), ("/v1/session/list", "answers/etcd-sessions.json")]
     {
-        let served = request(agent.shown("HTTP addr"), "GET", path, "").json();
+        let served = agent.get(path).send().json();
         assert_eq!(without_indexes(served), without_indexes(stored(answer)));
     }
     agent

@@ -8,58 +8,53 @@ use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
-use super::server::{Etcd, is_installed, leader};
-use super::{http, log, on};
-use crate::support::web::{get, put};
+use super::on;
+use crate::kit::etcd::{Etcd, leader};
+use crate::kit::wait::TIMEOUT;
+use crate::kit::{Http as _, needs};
 
 const PASSWORD: &str = "s3cret";
 
 #[tokio::test]
 async fn while_it_is_unavailable_nothing_is_there_nor_missing() {
-    if !is_installed() {
-        return;
-    }
+    needs!(ETCD, ETCDCTL);
     let mut etcd = Etcd::alone(&[]);
     let agent = on("alpha", &format!("etcd://{}", etcd.client)).await;
-    let addr = http(&agent);
-    assert_eq!(put(addr, "/v1/kv/a", "1").await.text(), "true");
+    assert_eq!(agent.put("/v1/kv/a", "1").await.text(), "true");
     etcd.kill();
     let (read, stale, written, session) = tokio::join!(
-        get(addr, "/v1/kv/a"),
-        get(addr, "/v1/kv/b?stale"),
-        put(addr, "/v1/kv/a", "2"),
-        put(addr, "/v1/session/create", ""),
+        agent.get("/v1/kv/a"),
+        agent.get("/v1/kv/b?stale"),
+        agent.put("/v1/kv/a", "2"),
+        agent.put("/v1/session/create", ""),
     );
     for answer in [read, stale, written, session] {
         assert_eq!((answer.status, &*answer.text()), (500, "No cluster leader"));
     }
-    let printed = log(&agent);
+    let printed = agent.log();
     assert!(printed.contains("Keys and sessions are unavailable"), "{printed}");
     assert!(printed.contains("connection refused"), "{printed}");
     etcd.start();
     etcd.wait_until_ready();
-    assert_eq!(get(addr, "/v1/kv/a?raw").await.text(), "1");
+    assert_eq!(agent.get("/v1/kv/a?raw").await.text(), "1");
 }
 
 #[tokio::test]
 async fn a_pause_fails_requests_but_not_blocking_queries() {
-    if !is_installed() {
-        return;
-    }
+    needs!(ETCD, ETCDCTL);
     let etcd = Etcd::alone(&[]);
     let agent = on("alpha", &format!("etcd://{}", etcd.client)).await;
-    let addr = http(&agent);
-    let index = put(addr, "/v1/kv/a", "1").await;
+    let index = agent.put("/v1/kv/a", "1").await;
     assert_eq!(index.text(), "true");
-    let index = get(addr, "/v1/kv/a").await.headers["x-consul-index"].clone();
-    let waiting = tokio::spawn(async move { get(addr, &format!("/v1/kv/a?index={index}&wait=60s")).await });
+    let index = agent.get("/v1/kv/a").await.index();
+    let waiting = tokio::spawn(agent.get(&format!("/v1/kv/a?index={index}&wait=60s")).into_future());
     // It waits by then.
     tokio::time::sleep(Duration::from_secs(2)).await;
     etcd.signal("STOP");
-    let answer = get(addr, "/v1/kv/a").await;
+    let answer = agent.get("/v1/kv/a").await;
     assert_eq!((answer.status, &*answer.text()), (500, "No cluster leader"));
     etcd.signal("CONT");
-    assert_eq!(put(addr, "/v1/kv/a", "2").await.text(), "true");
+    assert_eq!(agent.put("/v1/kv/a", "2").await.text(), "true");
     // The blocking query stayed pending throughout.
     assert_eq!(waiting.await.unwrap().json()[0]["Value"], "Mg==");
 }
@@ -95,15 +90,12 @@ async fn hanging_up_after(words: &'static str, etcd: &Etcd) -> SocketAddr {
 
 #[tokio::test]
 async fn a_write_whose_answer_is_lost_is_not_called_done_nor_undone_nor_sent_again() {
-    if !is_installed() {
-        return;
-    }
+    needs!(ETCD, ETCDCTL);
     let etcd = Etcd::alone(&[]);
     let between = hanging_up_after("the last words", &etcd).await;
     let agent = on("alpha", &format!("etcd://{between}")).await;
-    let addr = http(&agent);
-    assert_eq!(put(addr, "/v1/kv/a", "first").await.text(), "true");
-    let answer = put(addr, "/v1/kv/a", "the last words").await;
+    assert_eq!(agent.put("/v1/kv/a", "first").await.text(), "true");
+    let answer = agent.put("/v1/kv/a", "the last words").await;
     assert_eq!(answer.status, 500);
     assert!(
         answer.text().starts_with("it is not known whether the write was committed"),
@@ -111,17 +103,14 @@ async fn a_write_whose_answer_is_lost_is_not_called_done_nor_undone_nor_sent_aga
         answer.text()
     );
     // Etcd has got it, and may still be writing.
-    let found = async { while get(addr, "/v1/kv/a?raw").await.text() != "the last words" {} };
-    tokio::time::timeout(Duration::from_secs(60), found).await.expect("etcd has got it");
+    agent.get("/v1/kv/a?raw").until_async(|it| it.text() == "the last words").await;
     let record: Value = serde_json::from_str(&etcd.ctl(&["get", "tidings/v1/k/a", "-w=json"])).unwrap();
     assert_eq!(record["kvs"][0]["version"], 2, "it was written twice in all");
 }
 
 #[tokio::test]
 async fn users_get_what_they_may_have_and_passwords_are_never_shown() {
-    if !is_installed() {
-        return;
-    }
+    needs!(ETCD, ETCDCTL);
     let etcd = Etcd::alone(&["--auth-token-ttl=2"]);
     for words in [
         &["user", "add", "root:r"][..],
@@ -136,12 +125,12 @@ async fn users_get_what_they_may_have_and_passwords_are_never_shown() {
     }
     let at = |login: &str, prefix: &str| format!("etcd://{login}{}/{prefix}", etcd.client);
     let good = on("alpha", &at(&format!("me:{PASSWORD}@"), "mine")).await;
-    assert_eq!(put(http(&good), "/v1/kv/a", "1").await.text(), "true");
+    assert_eq!(good.put("/v1/kv/a", "1").await.text(), "true");
     // The token is over, and everything goes on.
     tokio::time::sleep(Duration::from_secs(4)).await;
-    assert_eq!(put(http(&good), "/v1/kv/a", "2").await.text(), "true");
+    assert_eq!(good.put("/v1/kv/a", "2").await.text(), "true");
     tokio::time::sleep(Duration::from_secs(4)).await;
-    let waited = get(http(&good), "/v1/kv/?recurse&index=1&wait=5s").await;
+    let waited = good.get("/v1/kv/?recurse&index=1&wait=5s").await;
     assert_eq!(waited.json()[0]["Value"], "Mg==");
 
     for (login, prefix, expected) in [
@@ -150,58 +139,52 @@ async fn users_get_what_they_may_have_and_passwords_are_never_shown() {
         (String::new(), "mine", "etcd requires a user name and password"),
     ] {
         let agent = on("beta", &at(&login, prefix)).await;
-        let answer = get(http(&agent), "/v1/kv/a").await;
+        let answer = agent.get("/v1/kv/a").await;
         assert_eq!(answer.status, 500);
         assert!(answer.text().contains(expected), "{}", answer.text());
-        let own = get(http(&agent), "/v1/agent/self").await.text();
-        assert!(![answer.text(), own, log(&agent)].iter().any(|text| text.contains(PASSWORD)));
+        let own = agent.get("/v1/agent/self").await.text();
+        assert!(![answer.text(), own, agent.log()].iter().any(|text| text.contains(PASSWORD)));
     }
 }
 
 #[tokio::test]
 async fn compaction_wakes_only_the_affected_queries() {
-    if !is_installed() {
-        return;
-    }
+    needs!(ETCD, ETCDCTL);
     let etcd = Etcd::alone(&[]);
     let agent = on("alpha", &format!("etcd://{}", etcd.client)).await;
-    let addr = http(&agent);
-    put(addr, "/v1/kv/same", "1").await;
-    put(addr, "/v1/kv/dir/a", "1").await;
-    let index = get(addr, "/v1/kv/same").await.headers["x-consul-index"].clone();
-    put(addr, "/v1/kv/dir/b", "1").await;
+    agent.put("/v1/kv/same", "1").await;
+    agent.put("/v1/kv/dir/a", "1").await;
+    let index = agent.get("/v1/kv/same").await.index();
+    agent.put("/v1/kv/dir/b", "1").await;
     let last = (0..5).map(|n| n.to_string());
     for value in last {
-        put(addr, "/v1/kv/other", &value).await;
+        agent.put("/v1/kv/other", &value).await;
     }
-    let revision = get(addr, "/v1/kv/other").await.headers["x-consul-index"].clone();
-    etcd.ctl(&["compact", &revision]);
+    let revision = agent.get("/v1/kv/other").await.index();
+    etcd.ctl(&["compact", &revision.to_string()]);
     let start = Instant::now();
-    let changed = get(addr, &format!("/v1/kv/dir/?keys&index={index}&wait=50s")).await;
+    let changed = agent.get(&format!("/v1/kv/dir/?keys&index={index}&wait=50s")).await;
     assert_eq!(changed.json(), serde_json::json!(["dir/a", "dir/b"]));
     assert!(start.elapsed() < Duration::from_secs(40), "{:?}", start.elapsed());
     let start = Instant::now();
-    let same = get(addr, &format!("/v1/kv/same?index={index}&wait=1s")).await;
-    assert_eq!(same.headers["x-consul-index"], index);
+    let same = agent.get(&format!("/v1/kv/same?index={index}&wait=1s")).await;
+    assert_eq!(same.index(), index);
     assert!(start.elapsed() >= Duration::from_secs(1), "{:?}", start.elapsed());
 }
 
 #[tokio::test]
 async fn who_knows_more_than_it_does_after_a_restore_is_answered_at_once() {
     const WAIT: Duration = Duration::from_secs(50);
-    if !is_installed() {
-        return;
-    }
+    needs!(ETCD, ETCDCTL);
     let mut etcd = Etcd::alone(&[]);
     let agent = on("alpha", &format!("etcd://{}", etcd.client)).await;
-    let addr = http(&agent);
     for value in 0..30 {
-        assert_eq!(put(addr, "/v1/kv/dir/a", &value.to_string()).await.text(), "true");
+        assert_eq!(agent.put("/v1/kv/dir/a", value.to_string()).await.text(), "true");
     }
-    let index = get(addr, "/v1/kv/dir/a").await.headers["x-consul-index"].clone();
+    let index = agent.get("/v1/kv/dir/a").await.index();
     let paths = ["/v1/kv/dir/a?", "/v1/kv/dir/?recurse&", "/v1/kv/missing?", "/v1/session/list?"];
     let requested = paths.map(|path| format!("{path}index={index}&wait={}s", WAIT.as_secs()));
-    let wait = |path: String| tokio::spawn(async move { get(addr, &path).await });
+    let wait = |path: String| tokio::spawn(agent.get(&path).into_future());
     let waiting = requested.clone().map(wait);
     // They wait by then.
     tokio::time::sleep(Duration::from_secs(1)).await;
@@ -214,20 +197,16 @@ async fn who_knows_more_than_it_does_after_a_restore_is_answered_at_once() {
     for waiting in waiting.into_iter().chain(requested.map(wait)) {
         let answer = waiting.await.unwrap();
         assert!(begun.elapsed() < WAIT / 2, "{:?}", begun.elapsed());
-        let known: u64 = index.parse().unwrap();
-        assert!(answer.headers["x-consul-index"].parse::<u64>().unwrap() < known, "{}", answer.text());
+        assert!(answer.index() < index, "{}", answer.text());
     }
 }
 
 #[tokio::test]
 async fn what_was_confirmed_is_there_after_the_leader_is_killed() {
-    if !is_installed() {
-        return;
-    }
+    needs!(ETCD, ETCDCTL);
     let mut members = Etcd::members(3);
     let hosts: Vec<&str> = members.iter().map(|member| &*member.client).collect();
     let agent = on("alpha", &format!("etcd://{}", hosts.join(","))).await;
-    let addr = http(&agent);
     let (mut confirmed, mut open, mut after) = (BTreeSet::new(), BTreeSet::new(), 0);
     let begun = Instant::now();
     for n in 0.. {
@@ -236,7 +215,7 @@ async fn what_was_confirmed_is_there_after_the_leader_is_killed() {
             members[leads].kill();
         }
         let key = format!("k{n:04}");
-        let answer = put(addr, &format!("/v1/kv/{key}"), "1").await;
+        let answer = agent.put(&format!("/v1/kv/{key}"), "1").await;
         match (answer.status, &*answer.text()) {
             (200, "true") => {
                 confirmed.insert(key);
@@ -251,10 +230,10 @@ async fn what_was_confirmed_is_there_after_the_leader_is_killed() {
         if after == 20 {
             break;
         }
-        assert!(begun.elapsed() < Duration::from_secs(60), "it does not recover");
+        assert!(begun.elapsed() < TIMEOUT, "it does not recover");
     }
     let found: BTreeSet<String> =
-        serde_json::from_value(get(addr, "/v1/kv/?keys").await.json()).expect("a list of keys");
+        serde_json::from_value(agent.get("/v1/kv/?keys").await.json()).expect("a list of keys");
     assert!(found.is_superset(&confirmed), "lost: {:?}", confirmed.difference(&found));
     assert!(found.difference(&confirmed).all(|key| open.contains(key)));
 }
