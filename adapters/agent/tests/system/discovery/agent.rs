@@ -1,68 +1,32 @@
 //! Agents as the store.
 
 use std::net::SocketAddr;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::Duration;
 
-use serde_json::{Value, json};
-use tempfile::TempDir;
+use serde_json::json;
 use tidings_client::discovery::{Discovery, Error, Registration};
-use tidings_test_support::server::{Host, Server};
-use tidings_test_support::wait::until_async;
 use tokio::time::timeout;
 
 use crate::discovery::suite::{self, Place, Trouble};
-use crate::support::web::{get, put};
-use crate::support::{Process, Spec, agent as start, own_addr};
+use crate::kit::wait::{TIMEOUT, until_async};
+use crate::kit::{Agent, Http as _, own_addr, tidings};
 
-/// The longest anything is awaited.
-const TIMEOUT: Duration = Duration::from_secs(60);
 /// TTL of registrations that must not expire during a test.
 const LONG: Duration = Duration::from_secs(600);
 
-/// An agent that hosts the store.
-struct Alpha {
-    server: Server,
-    dir: TempDir,
-    http: SocketAddr,
+/// Starts an agent that hosts the store, and keeps its HTTP address when it restarts.
+fn store_host() -> Agent {
+    Agent::named("alpha").store().arg(format!("-http-addr={}", own_addr())).start()
 }
 
-impl Alpha {
-    fn start() -> Alpha {
-        let (dir, http) = (tempfile::tempdir().unwrap(), own_addr());
-        let words = format!(
-            "agent -node=alpha -bind=127.0.0.1:0 -rpc-addr=127.0.0.1:0 -profile=local -http-addr={http} -data-dir=data -store"
-        );
-        let words = words.split(' ').map(str::to_owned).collect();
-        let mut server = Server::new(Host::local(), dir.path(), env!("CARGO_BIN_EXE_tidings"), words);
-        server.start_agent();
-        Alpha { server, dir, http }
-    }
-
-    async fn get(&self, path: &str) -> Value {
-        get(self.http, path).await.json()
-    }
-
-    async fn put(&self, path: &str, body: &Value) {
-        let answer = put(self.http, path, &body.to_string()).await;
-        assert_eq!(answer.status, 200, "{}", answer.text());
-    }
-
-    /// A command that runs beside this.
-    fn command(&self, words: &[&str]) -> Process {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_tidings"));
-        command.args(words).env("TIDINGS_HTTP_ADDR", self.http.to_string()).env("SHELL", "/bin/sh");
-        Process::spawn(command.stderr(Stdio::inherit()))
-    }
-}
-
-impl Place for Alpha {
+impl Place for Agent {
     fn discovery(&self) -> Discovery {
         Discovery::open(&self.url().unwrap()).unwrap()
     }
 
     fn url(&self) -> Option<String> {
-        Some(format!("tidings://{}", self.http))
+        Some(format!("tidings://{}", self.http()))
     }
 
     fn seat_ttl(&self) -> Option<Duration> {
@@ -75,13 +39,13 @@ impl Place for Alpha {
 
     fn suffer(&mut self, trouble: Trouble) -> bool {
         match trouble {
-            Trouble::Stop => self.server.process().signal("STOP"),
-            Trouble::GoOn => self.server.process().signal("CONT"),
-            Trouble::Kill => self.server.kill(),
-            Trouble::Start => self.server.start_agent(),
+            Trouble::Stop => self.signal("STOP"),
+            Trouble::GoOn => self.signal("CONT"),
+            Trouble::Kill => self.kill(),
+            Trouble::Start => self.start(),
             Trouble::StartEmpty => {
-                std::fs::remove_dir_all(self.dir.path().join("data")).unwrap();
-                self.server.start_agent();
+                std::fs::remove_dir_all(self.path(&self.name)).unwrap();
+                self.start();
             }
         }
         true
@@ -98,17 +62,17 @@ async fn ports(discovery: &Discovery, service: &str) -> Vec<u16> {
 
 #[tokio::test]
 async fn an_agent_is_a_store() {
-    suite::all(Alpha::start()).await;
+    suite::all(store_host()).await;
 }
 
 #[tokio::test]
 async fn an_agent_has_what_its_other_clients_expect() {
-    let alpha = Alpha::start();
+    let alpha = store_host();
     let discovery = alpha.discovery();
     let web = Registration::new("web", 80).id("web-1").attribute("zone", "süd").tag("blue").ttl(LONG);
     let web = discovery.register(web).unwrap();
     web.accepted().await.unwrap();
-    let services = alpha.get("/v1/agent/services").await;
+    let services = alpha.get("/v1/agent/services").await.json();
     let found = &services["web-1"];
     for (key, expected) in [
         ("Service", json!("web")),
@@ -124,18 +88,18 @@ async fn an_agent_has_what_its_other_clients_expect() {
     assert_eq!((instance.addr(), instance.node.as_deref()), ("127.0.0.1:80".to_owned(), Some("alpha")));
     assert_eq!(discovery.local().await.unwrap()[0].addr(), "127.0.0.1:80");
     web.leave().await.unwrap();
-    assert_eq!(alpha.get("/v1/agent/services").await, json!({}));
+    assert_eq!(alpha.get("/v1/agent/services").await.json(), json!({}));
 
     // As reception has registered.
     let tags = json!([r#"{"zone":"north"}"#]);
-    alpha.put("/v1/agent/service/register", &json!({ "ID": "old", "Name": "web", "Tags": tags })).await;
+    alpha.put("/v1/agent/service/register", json!({ "ID": "old", "Name": "web", "Tags": tags })).await.ok();
     let view = discovery.list("web").await.unwrap();
     assert_eq!(view.available()[0].attributes["zone"], "north");
 }
 
 #[tokio::test]
 async fn services_share_an_id_side_by_side() {
-    let alpha = Alpha::start();
+    let alpha = store_host();
     let (one, other) = (alpha.discovery(), alpha.discovery());
     let register = |discovery: &Discovery, name: &str, port| {
         discovery.register(Registration::new(name, port).id("host-1").ttl(Duration::from_secs(10))).unwrap()
@@ -165,20 +129,20 @@ async fn services_share_an_id_side_by_side() {
 
 #[tokio::test]
 async fn an_agent_probes_health() {
-    let alpha = Alpha::start();
+    let alpha = store_host();
     let discovery = alpha.discovery();
     let web = Registration::new("web", 80).ttl(Duration::from_secs(3)).health("127.0.0.1:0".parse().unwrap());
     let web = discovery.register(web).unwrap();
     web.accepted().await.unwrap();
     until_async("a question", async || {
-        let checks = alpha.get("/v1/agent/checks").await;
+        let checks = alpha.get("/v1/agent/checks").await.json();
         checks.as_object().unwrap().values().any(|check| {
             check["Type"] == "http" && check["Output"].as_str().unwrap().contains(r#"{"alive": true}"#)
         })
     })
     .await;
     let id = web.instance().id.clone();
-    put(alpha.http, &format!("/v1/agent/service/deregister/{id}"), "").await;
+    alpha.put(&format!("/v1/agent/service/deregister/{id}"), "").await;
     until_async("it is registered again", async || ports(&discovery, "web").await == [80]).await;
     web.leave().await.unwrap();
 }
@@ -187,13 +151,13 @@ async fn an_agent_probes_health() {
 async fn an_agent_probes_at_the_check_interval() {
     async fn wait_for_check(http: SocketAddr, field: &str, text: &str) {
         until_async(text, async || {
-            let checks = get(http, "/v1/agent/checks").await.json();
+            let checks = http.get("/v1/agent/checks").await.json();
             checks.as_object().unwrap().values().any(|check| check[field].as_str().unwrap().contains(text))
         })
         .await;
     }
-    let alpha = Alpha::start();
-    let (discovery, http) = (alpha.discovery(), alpha.http);
+    let alpha = store_host();
+    let (discovery, http) = (alpha.discovery(), alpha.http());
     let _web = suite::crash_after(async move || {
         let web = Registration::new("web", 80).ttl(LONG).check_interval(Duration::from_secs(1));
         let web = discovery.register(web.health("127.0.0.1:0".parse().unwrap())).unwrap();
@@ -208,7 +172,7 @@ async fn an_agent_probes_at_the_check_interval() {
 
 #[tokio::test]
 async fn external_ip_is_the_default_address_at_an_agent() {
-    let alpha = Alpha::start();
+    let alpha = store_host();
     for (id, variable, flags, expected) in [
         ("a", "EXTERNAL_IP", &[][..], "192.0.2.7"),
         ("b", "EXTERNAL_IP", &["-address=web.example"], "web.example"),
@@ -217,11 +181,11 @@ async fn external_ip_is_the_default_address_at_an_agent() {
         ("e", "EXTERNAL_IP", &["-keep", "-address=web.example", "cat"], "web.example"),
         ("f", "HOST", &["-keep", "cat"], ""),
     ] {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_tidings"));
-        command.args(["register", "-name=web", &format!("-id={id}"), &format!("-http-addr={}", alpha.http)]);
-        command.args(flags).env_remove("EXTERNAL_IP").env(variable, "192.0.2.7");
-        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
-        let find = async || alpha.get("/v1/agent/services").await[id].clone();
+        let command = tidings(&format!("register -name=web -id={id} -http-addr={}", alpha.http()))
+            .args(flags)
+            .env(variable, "192.0.2.7");
+        let mut child = command.to_std().stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
+        let find = async || alpha.get("/v1/agent/services").await.json()[id].clone();
         until_async(id, async || !find().await.is_null()).await;
         assert_eq!(find().await["Address"], expected, "{variable} {flags:?}");
         // Waiting closes stdin, which ends `cat`.
@@ -231,9 +195,9 @@ async fn external_ip_is_the_default_address_at_an_agent() {
 
 #[tokio::test]
 async fn the_next_agent_is_tried_if_one_is_down() {
-    let (mut alpha, beta) = (Alpha::start(), start(&Spec::new("beta", &["-http-addr=127.0.0.1:0"])).await);
-    let beta_addr = beta.http().unwrap().addr();
-    let both = Discovery::open(&format!("tidings://{},{beta_addr}", alpha.http)).unwrap();
+    let (mut alpha, beta) = (store_host(), Agent::named("beta").start_in_process().await);
+    let beta_addr = beta.http();
+    let both = Discovery::open(&format!("tidings://{},{beta_addr}", alpha.http())).unwrap();
     let web = both.register(Registration::new("web", 80).ttl(Duration::from_secs(3))).unwrap();
     web.accepted().await.unwrap();
     let mut watch = both.watch("web");
@@ -251,9 +215,8 @@ async fn the_next_agent_is_tried_if_one_is_down() {
 
 #[tokio::test]
 async fn what_an_agent_refuses_is_reported_without_the_token() {
-    let flags = ["-http-addr=127.0.0.1:0", "-http-token=right"];
-    let agent = start(&Spec::new("alpha", &flags)).await;
-    let addr = agent.http().unwrap().addr();
+    let agent = Agent::named("alpha").flags("-http-token=right").start_in_process().await;
+    let addr = agent.http();
     let open = |token: &str| Discovery::open(&format!("consul://{addr}?token={token}")).unwrap();
     let right = open("right");
     assert_eq!(ports(&right, "web").await, [0; 0]);
@@ -317,7 +280,7 @@ fn invalid_urls_of_agents_are_explained() {
 
 #[tokio::test]
 async fn leaders_and_locks_take_turns() {
-    let alpha = Alpha::start();
+    let alpha = store_host();
     let election = alpha.discovery().election("job").ttl(Duration::from_secs(10)).proposal("ours");
     let leadership = election.lead().await.unwrap();
     let first = leadership.token();
@@ -325,27 +288,25 @@ async fn leaders_and_locks_take_turns() {
     let leader = leaders.next().await.unwrap().unwrap().unwrap();
     assert_eq!((&*leader.proposal, leader.token), (&b"ours"[..], first));
 
-    let lock = alpha.command(&["lock", "job", "echo theirs; sleep 2"]);
-    until_async("both stand", async || alpha.get("/v1/session/list").await.as_array().unwrap().len() == 2)
-        .await;
+    let lock = alpha.command("lock job").arg("echo theirs; sleep 2").env("SHELL", "/bin/sh").spawn();
+    alpha.get("/v1/session/list").until_async(|it| it.json().as_array().unwrap().len() == 2).await;
     assert_eq!(lock.printed(), "", "the lock is ours");
     leadership.resign().await.unwrap();
     until_async("it is theirs", async || lock.printed() == "theirs\n").await;
     let second = election.lead();
     // It deletes the key, and with it the count of its holders.
     let second = timeout(TIMEOUT, second).await.unwrap().unwrap();
-    assert_eq!(lock.end().0, Some(0));
+    lock.end().succeeds();
     assert!(second.token() > first, "{} after {first}", second.token());
 
-    let deleted = crate::support::web::send(alpha.http, "DELETE", "/v1/kv/job/.lock", &[], "").await;
-    assert_eq!(deleted.status, 200);
+    alpha.delete("/v1/kv/job/.lock").await.ok();
     timeout(TIMEOUT, second.lost()).await.expect("the seat was taken by hand");
 }
 
 #[tokio::test]
 async fn a_key_that_is_no_lock_is_left_alone() {
-    let alpha = Alpha::start();
-    put(alpha.http, "/v1/kv/job/.lock?flags=7", "mine").await;
+    let alpha = store_host();
+    alpha.put("/v1/kv/job/.lock?flags=7", "mine").await;
     let error = alpha.discovery().election("job").lead().await.unwrap_err();
     assert!(matches!(error, Error::Refused { .. }), "{error}");
     assert!(error.to_string().contains(r#""job/.lock""#), "{error}");

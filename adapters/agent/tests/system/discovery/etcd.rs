@@ -8,17 +8,14 @@ use std::time::Duration;
 use serde_json::Value;
 use tempfile::TempDir;
 use tidings_client::discovery::{Discovery, Error, Event, Registration, RegistrationStatus, Watch};
-use tidings_test_support::loopback::many_ips_or_skip;
-use tidings_test_support::wait::until_async;
 use tokio::time::timeout;
 
 use crate::discovery::suite::{self, Place, Trouble};
 use crate::etcd::certificates::Certificates;
-use crate::etcd::server::{Etcd, is_installed, leader};
-use crate::support::Process;
+use crate::kit::etcd::{Etcd, leader};
+use crate::kit::needs;
+use crate::kit::wait::{TIMEOUT, until_async};
 
-/// The longest anything is awaited.
-const TIMEOUT: Duration = Duration::from_secs(60);
 /// TTL of records that must not expire during a test.
 const LONG: Duration = Duration::from_secs(600);
 const PASSWORD: &str = "s3cret";
@@ -29,8 +26,7 @@ fn open(etcd: &Etcd, rest: &str) -> Discovery {
 
 /// What is at a key, in `etcdctl`'s words.
 fn kv(etcd: &Etcd, key: &str) -> Value {
-    let found: Value = serde_json::from_str(&etcd.ctl(&["get", key, "-w=json"])).unwrap();
-    found["kvs"][0].clone()
+    etcd.command(&["get", key, "-w=json"]).succeeds().json()["kvs"][0].clone()
 }
 
 /// Waits for an event of a watch.
@@ -66,7 +62,7 @@ impl Place for Alone {
             Trouble::Kill => etcd.kill(),
             Trouble::Start | Trouble::StartEmpty => {
                 if let Trouble::StartEmpty = trouble {
-                    std::fs::remove_dir_all(etcd.dir().join("data")).unwrap();
+                    etcd.forget();
                 }
                 etcd.start();
                 etcd.wait_until_ready();
@@ -78,9 +74,8 @@ impl Place for Alone {
 
 #[tokio::test]
 async fn etcd_is_a_store() {
-    if is_installed() {
-        suite::all(Alone(Etcd::alone(&[]))).await;
-    }
+    needs!(ETCD, ETCDCTL);
+    suite::all(Alone(Etcd::alone(&[]))).await;
 }
 
 /// An etcd that requires certificates and passwords, and whose tokens last for two seconds.
@@ -133,12 +128,7 @@ impl Place for Closed {
 
 #[tokio::test]
 async fn passwords_and_certificates_let_in_who_has_them() {
-    if !many_ips_or_skip() {
-        return;
-    }
-    if !is_installed() {
-        return;
-    }
+    needs!(MANY_IPS, ETCD, ETCDCTL);
     let closed = Closed::start();
     let mut idle = closed.discovery().watch("late");
     wait_for_event(&mut idle, |event| matches!(event, Event::Current)).await;
@@ -199,9 +189,7 @@ async fn errors_are_reported() {
     let tagged = Registration::new("web", 1).tag("blue");
     let error = Discovery::open("etcd://a?layout=discoverd").unwrap().register(tagged).unwrap_err();
     assert!(error.to_string().contains("has tags, which layout=discoverd cannot store"), "{error}");
-    if !is_installed() {
-        return;
-    }
+    needs!(ETCD, ETCDCTL);
     let mut etcd = Etcd::alone(&["--quota-backend-bytes=16384"]);
     let web = open(&etcd, "").register(Registration::new("web", 1).host("a").ttl(LONG)).unwrap();
     let error = timeout(TIMEOUT, web.accepted()).await.unwrap().unwrap_err().to_string();
@@ -215,9 +203,7 @@ async fn errors_are_reported() {
 
 #[tokio::test]
 async fn programs_of_go_discover_and_reception_are_found() {
-    if !is_installed() {
-        return;
-    }
+    needs!(ETCD, ETCDCTL);
     let etcd = Etcd::alone(&[]);
     let record = r#"{"address":"10.0.0.1","port":80,"attributes":{"zone":"a"}}"#;
     let attributes = r#"{"zone":"a"}"#;
@@ -252,9 +238,7 @@ async fn programs_of_go_discover_and_reception_are_found() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_record_comes_back_and_no_client_withdraws_that_of_another() {
-    if !is_installed() {
-        return;
-    }
+    needs!(ETCD, ETCDCTL);
     let etcd = Etcd::alone(&[]);
     let web = |port| Registration::new("web", port).id("1").host("a");
     let kept = open(&etcd, "").register(web(1).ttl(Duration::from_secs(3))).unwrap();
@@ -286,13 +270,11 @@ async fn a_record_comes_back_and_no_client_withdraws_that_of_another() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn etcdctl_and_ours_lead_in_turns() {
-    if !is_installed() {
-        return;
-    }
+    needs!(ETCD, ETCDCTL);
     let etcd = Etcd::alone(&[]);
     let election = open(&etcd, "").election("job").ttl(Duration::from_secs(30));
     let mut leaders = election.observe();
-    let elect = |who: &str| Process::spawn(&mut etcd.command(&["elect", "discovery/job", who]));
+    let elect = |who: &str| etcd.command(&["elect", "discovery/job", who]).spawn();
     let mut token = 0;
     for round in 0..2 {
         let theirs = elect("theirs");
@@ -336,9 +318,7 @@ fn beginning_with(members: &[Etcd], first: usize) -> Discovery {
 
 #[tokio::test]
 async fn nothing_is_lost_with_a_leader_that_is_killed_or_silent() {
-    if !is_installed() {
-        return;
-    }
+    needs!(ETCD, ETCDCTL);
     let mut members = Etcd::members(3);
     for (round, is_killed) in [false, true].into_iter().enumerate() {
         let leads = leader(&members);
@@ -370,9 +350,7 @@ async fn nothing_is_lost_with_a_leader_that_is_killed_or_silent() {
 
 #[tokio::test]
 async fn a_member_without_a_quorum_confirms_nothing() {
-    if !is_installed() {
-        return;
-    }
+    needs!(ETCD, ETCDCTL);
     let members = Etcd::members(3);
     let discovery = open(&members[0], "");
     let web = discovery.register(Registration::new("web", 1).host("a").ttl(LONG / 60)).unwrap();

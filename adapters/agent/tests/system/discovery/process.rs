@@ -1,12 +1,11 @@
 //! Other programs that register and stand for election, to be stopped and killed: this test as a child of itself.
 
-use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use tidings_client::discovery::{Discovery, Registration};
 use tokio::time::sleep;
 
-use crate::support::Process;
+use crate::kit::{Command, Process};
 
 /// What a child is to do, and where.
 const STORE: &str = "TIDINGS_TEST_STORE";
@@ -25,11 +24,10 @@ pub(crate) fn stands(store: &str, name: &str, ttl: Duration) -> Process {
 }
 
 fn start(store: &str, role: &str) -> Process {
-    let mut command = Command::new(std::env::current_exe().unwrap());
-    command
-        .args(["--exact", "discovery::process::child", "--ignored", "--nocapture"])
-        .stderr(Stdio::inherit());
-    Process::spawn(command.env(STORE, store).env(ROLE, role))
+    Command::new(std::env::current_exe().unwrap())
+        .line("--exact discovery::process::child --ignored --nocapture")
+        .envs([(STORE, store), (ROLE, role)])
+        .spawn()
 }
 
 #[tokio::test]

@@ -9,19 +9,29 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 use tidings_client::discovery::{Discovery, Error, Registration, RegistrationStatus};
-use tidings_test_support::wait::until_async;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
 
-use self::server::{Server, has_jar, is_installed, java};
+use self::server::{Server, ZOOKEEPER, has_jar, java};
 use crate::discovery::suite::{self, Place, Trouble};
-use crate::support::{Process, is_here, own_addr};
+use crate::kit::needs::Need;
+use crate::kit::wait::{TIMEOUT, until_async};
+use crate::kit::{Process, needs, own_addr};
 
-/// The longest anything is awaited.
-const TIMEOUT: Duration = Duration::from_secs(60);
 /// TTL of records that must not expire during a test.
 const LONG: Duration = Duration::from_secs(30);
+
+const CURATOR_RECIPES: Need = Need::Capability(
+    "libcurator-recipes-java",
+    "/usr/share/java/curator-recipes.jar is not installed",
+    || has_jar("curator-recipes"),
+);
+const CURATOR_DISCOVERY: Need = Need::Capability(
+    "libcurator-discovery-java",
+    "/usr/share/java/curator-x-discovery.jar is not installed",
+    || has_jar("curator-x-discovery"),
+);
 
 /// One server, and what comes behind its address in the URL.
 struct Alone(Server, &'static str);
@@ -53,16 +63,13 @@ fn open(server: &Server, rest: &str) -> Discovery {
 
 #[tokio::test]
 async fn zookeeper_is_a_store() {
-    if is_installed() {
-        suite::all(Alone(Server::alone(), "/tidings/test")).await;
-    }
+    needs!(JAVA, ZOOKEEPER, MANY_IPS);
+    suite::all(Alone(Server::alone(), "/tidings/test")).await;
 }
 
 #[tokio::test]
 async fn leaving_does_not_delete_a_node_that_a_newer_registration_is_taking_over() {
-    if !is_installed() {
-        return;
-    }
+    needs!(JAVA, ZOOKEEPER, MANY_IPS);
     let server = Server::alone();
     for rest in ["/own", "/curator?layout=curator"] {
         let discovery = open(&server, rest);
@@ -84,24 +91,18 @@ async fn leaving_does_not_delete_a_node_that_a_newer_registration_is_taking_over
 
 /// A program with Curator.
 fn curator(classes: &Path, server: &Server, role: &str, name: &str) -> Process {
-    let mut command = java("java", &["curator-x-discovery", "curator-recipes"], classes);
-    Process::spawn(command.args(["Curator", &server.addr, role, "/apps", name]))
+    java("java", &["curator-x-discovery", "curator-recipes"], classes)
+        .args(["Curator", &server.addr, role, "/apps", name])
+        .spawn()
 }
 
 #[tokio::test]
 async fn curators_programs_and_ours_find_each_other_and_take_turns() {
-    if !is_installed()
-        || !is_here("javac", "-version", "default-jdk-headless")
-        || !has_jar("curator-recipes", "libcurator-recipes-java")
-        || !has_jar("curator-x-discovery", "libcurator-discovery-java")
-    {
-        return;
-    }
+    needs!(JAVA, ZOOKEEPER, MANY_IPS, JAVAC, CURATOR_RECIPES, CURATOR_DISCOVERY);
     let classes: TempDir = tempfile::tempdir().unwrap();
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/Curator.java");
-    let mut compiler = java("javac", &["curator-x-discovery", "curator-recipes"], classes.path());
-    compiler.args(["-nowarn", "-encoding", "UTF-8", "-d"]).arg(classes.path()).arg(source);
-    assert!(compiler.status().unwrap().success());
+    let compiler = java("javac", &["curator-x-discovery", "curator-recipes"], classes.path());
+    compiler.line("-nowarn -encoding UTF-8 -d").arg(classes.path()).arg(source).succeeds();
 
     let place = Alone(Server::alone(), "/apps?layout=curator");
     suite::quiet(&place).await;
@@ -116,11 +117,11 @@ async fn curators_programs_and_ours_find_each_other_and_take_turns() {
         Registration::new("web", 80).id("rust").host("h").attribute("farbe", "blau").tag("new").ttl(LONG);
     let web = ours.register(web).unwrap();
     web.accepted().await.unwrap();
-    let (status, printed) = curator(classes.path(), server, "list", "web").end();
-    assert_eq!(status, Some(0), "{printed}");
-    for line in ["java java.example:8080 {größe=30}\n", "rust h:80 {farbe=blau}\n"] {
-        assert!(printed.contains(line), "{printed}");
-    }
+    curator(classes.path(), server, "list", "web")
+        .end()
+        .succeeds()
+        .stdout_has("java java.example:8080 {größe=30}\n")
+        .stdout_has("rust h:80 {farbe=blau}\n");
     theirs.signal("TERM");
     until_async("Curator's program is gone", async || {
         watch.view().get("java").is_none_or(|_| watch.view().available().len() == 1)
@@ -164,9 +165,7 @@ async fn exhibitor(answer: Arc<Mutex<String>>) -> String {
 
 #[tokio::test]
 async fn exhibitor_knows_the_servers() {
-    if !is_installed() {
-        return;
-    }
+    needs!(JAVA, ZOOKEEPER, MANY_IPS);
     let answer = Arc::new(Mutex::new(String::new()));
     let set_answer = |text: &str| text.clone_into(&mut answer.lock().unwrap());
     let url = exhibitor(answer.clone()).await;
@@ -223,9 +222,7 @@ async fn what_makes_no_sense_is_named() {
 
 #[tokio::test]
 async fn a_refusal_explains_what_to_do() {
-    if !is_installed() {
-        return;
-    }
+    needs!(JAVA, ZOOKEEPER, MANY_IPS);
     let server = Server::alone();
     let open = |user: &str| Discovery::open(&format!("zookeeper://{user}{}/apps", server.addr)).unwrap();
     let owner = open("me:s3cret@");
@@ -255,9 +252,7 @@ async fn a_refusal_explains_what_to_do() {
 
 #[tokio::test]
 async fn limits_are_named() {
-    if !is_installed() {
-        return;
-    }
+    needs!(JAVA, ZOOKEEPER, MANY_IPS);
     let server = Server::with_connections(2);
     let discovery = open(&server, "/apps");
     let web = discovery.register(Registration::new("web", 80).host("h").ttl(LONG)).unwrap();
@@ -274,16 +269,14 @@ async fn limits_are_named() {
         let Ok(mut next) = TcpStream::connect(&server.addr).await else { return true };
         timeout(Duration::from_millis(300), next.read_u8()).await.is_ok()
     };
-    while !is_full().await {}
+    until_async("the server rejects further connections", is_full).await;
     let error = open(&server, "/apps").list("web").await.unwrap_err().to_string();
     assert!(error.contains("maxClientCnxns"), "{error}");
 }
 
 #[tokio::test]
 async fn what_was_written_without_an_answer_does_not_stay() {
-    if !is_installed() {
-        return;
-    }
+    needs!(JAVA, ZOOKEEPER, MANY_IPS);
     let (server, ttl) = (Server::alone(), Duration::from_secs(3));
     let discovery = open(&server, "/apps");
     // There is a connection, and requests go out on it.
@@ -309,9 +302,7 @@ async fn what_was_written_without_an_answer_does_not_stay() {
 
 #[tokio::test]
 async fn a_server_without_the_others_confirms_no_leader() {
-    if !is_installed() {
-        return;
-    }
+    needs!(JAVA, ZOOKEEPER, MANY_IPS);
     let servers = Server::ensemble(3);
     let discovery = open(&servers[0], "/apps");
     let leader = discovery.election("boss").ttl(Duration::from_secs(5)).lead().await.unwrap();
@@ -344,9 +335,7 @@ async fn throttled(server: String, is_slow: Arc<AtomicBool>) -> String {
 
 #[tokio::test]
 async fn registrations_end_although_a_slow_server_lets_their_removals_time_out() {
-    if !is_installed() {
-        return;
-    }
+    needs!(JAVA, ZOOKEEPER, MANY_IPS);
     let (server, is_slow) = (Server::alone(), Arc::new(AtomicBool::new(false)));
     let proxy = throttled(server.addr.clone(), is_slow.clone()).await;
     let discovery = Discovery::open(&format!("zookeeper://{proxy}/apps")).unwrap();

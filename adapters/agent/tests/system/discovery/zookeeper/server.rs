@@ -3,14 +3,13 @@
 use std::io::{Read as _, Write as _};
 use std::net::{Ipv4Addr, TcpStream};
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 use tempfile::TempDir;
-use tidings_test_support::server::{self, Host};
-use tidings_test_support::wait::poll;
 
-use crate::support::{is_here, many_ips_or_skip, own_ip, skipped};
+use crate::kit::needs::Need;
+use crate::kit::wait::until;
+use crate::kit::{self, Command, Host, own_ip};
 
 /// Where Debian has the classes.
 const JARS: &str = "/usr/share/java";
@@ -19,36 +18,25 @@ const JARS: &str = "/usr/share/java";
 pub(crate) struct Server {
     /// `host:port` for clients.
     pub(crate) addr: String,
-    jvm: server::Server,
+    jvm: kit::Server,
     dir: TempDir,
 }
 
-/// Whether there is a ZooKeeper to test with. If not, the test is skipped with a message.
-pub(crate) fn is_installed() -> bool {
-    is_here("java", "-version", "default-jre-headless")
-        && has_jar("zookeeper", "zookeeper")
-        && many_ips_or_skip()
-}
+pub(crate) const ZOOKEEPER: Need =
+    Need::Capability("zookeeper", "/usr/share/java/zookeeper.jar is not installed", || has_jar("zookeeper"));
 
-pub(crate) fn has_jar(jar: &str, package: &str) -> bool {
-    let is_here = Path::new(JARS).join(jar).with_extension("jar").exists();
-    if !is_here {
-        skipped(package, &format!("{JARS}/{jar}.jar is not installed"));
-    }
-    is_here
+pub(crate) fn has_jar(jar: &str) -> bool {
+    Path::new(JARS).join(jar).with_extension("jar").exists()
 }
 
 /// `java`, or another of its programs, with these classes.
 pub(crate) fn java(program: &str, jars: &[&str], dir: &Path) -> Command {
     let mut paths: Vec<String> = jars.iter().map(|jar| format!("{JARS}/{jar}.jar")).collect();
     paths.extend([format!("{JARS}/slf4j-nop.jar"), dir.display().to_string()]);
-    let mut command = Command::new(program);
-    if program == "java" {
-        // It starts sooner, and leaves the other processor to others.
-        command.args(["-Xmx96m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]);
-    }
-    command.args(["-cp", &paths.join(":")]);
-    command
+    // It starts sooner, and leaves the other processor to others.
+    let options = if program == "java" { "-Xmx96m -XX:+UseSerialGC -XX:TieredStopAtLevel=1" } else { "" };
+    // Before version 18, Java takes its default encoding from the locale.
+    Command::new(program).env("LANG", "C.UTF-8").line(options).args(["-cp", &paths.join(":")])
 }
 
 impl Server {
@@ -79,10 +67,9 @@ impl Server {
                  admin.enableServer=false\n4lw.commands.whitelist=*\n{peers}"
             );
             std::fs::write(dir.path().join("zoo.cfg"), config).unwrap();
-            let mut command = java("java", &["zookeeper"], dir.path());
-            command.args(["org.apache.zookeeper.server.quorum.QuorumPeerMain", "zoo.cfg"]);
-            let words = command.get_args().map(|word| word.to_str().unwrap().to_owned()).collect();
-            let jvm = server::Server::new(Host::local(), dir.path(), "java", words);
+            let command = java("java", &["zookeeper"], dir.path())
+                .line("org.apache.zookeeper.server.quorum.QuorumPeerMain zoo.cfg");
+            let jvm = kit::Server::new(Host::new(ip, &[]), command.dir(dir.path()).merged());
             let mut server = Server { addr: format!("{ip}:2181"), jvm, dir };
             server.start(n);
             server
@@ -97,7 +84,7 @@ impl Server {
         let data = self.dir.path().join("data");
         std::fs::create_dir_all(&data).unwrap();
         std::fs::write(data.join("myid"), number.to_string()).unwrap();
-        self.jvm.start();
+        self.jvm.spawn();
     }
 
     /// Starts one that is alone again.
@@ -110,13 +97,7 @@ impl Server {
     }
 
     fn wait_until_ready(&self) {
-        poll(|| {
-            if self.admin_command("srvr").contains("Mode: ") {
-                Ok(())
-            } else {
-                Err("it does not start".to_owned())
-            }
-        });
+        until("ZooKeeper starts", || self.admin_command("srvr").contains("Mode: "));
     }
 
     /// What it answers to one of its words for administrators; nothing if it does not answer.
@@ -142,6 +123,6 @@ impl Server {
 
     /// `STOP` and `CONT` make it slow.
     pub(crate) fn signal(&self, name: &str) {
-        self.jvm.process().signal(name);
+        self.jvm.signal(name);
     }
 }
