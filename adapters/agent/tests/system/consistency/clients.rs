@@ -17,7 +17,7 @@ use super::linear::{Call, KEYS, Request, Returned, Version};
 use super::requests::{self, Outcome, Way};
 use super::schedule::Draw;
 use super::worker::now;
-use crate::support::web::{self, Unanswered, attempt};
+use crate::kit::{Http as _, Response, Unanswered, own_addr};
 
 /// Histories that grow side by side, each with a client of each agent.
 const HISTORIES: usize = 4;
@@ -177,10 +177,10 @@ impl Clients {
 ///
 /// # Panics
 /// It has not succeeded by `end`.
-async fn eventually(http: SocketAddr, path: &str, end: u64) -> (web::Response, u64) {
+async fn eventually(http: SocketAddr, path: &str, end: u64) -> (Response, u64) {
     while now() < end {
         let sent = now();
-        let answer = attempt(http, "GET", path, "", Duration::from_secs(20)).await;
+        let answer = http.get(path).attempt(Duration::from_secs(20)).await;
         if let Some(answer) = answer.ok().filter(|answer| matches!(answer.status, 200 | 404)) {
             return (answer, sent);
         }
@@ -193,7 +193,7 @@ async fn eventually(http: SocketAddr, path: &str, end: u64) -> (web::Response, u
 #[should_panic(expected = "has timed out")]
 fn a_final_read_that_times_out_fails_the_test() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    runtime.block_on(Clients::default().marks(crate::support::own_addr(), now() + 200_000_000));
+    runtime.block_on(Clients::default().marks(own_addr(), now() + 200_000_000));
 }
 
 impl Client<'_> {
@@ -312,7 +312,7 @@ impl Client<'_> {
         (method, path, body): (&str, String, String),
     ) -> (Outcome, Option<String>) {
         let (sent, within) = (now(), Duration::from_secs(self.draw.pick(&[1, 3, 10])));
-        let answer = match attempt(self.http, method, &path, &body, within).await {
+        let answer = match self.http.request(method, &path).body(&body).attempt(within).await {
             Ok(answer) => answer,
             Err(Unanswered::NotSent) => return (Outcome::Failed, None),
             Err(Unanswered::Lost) => return (Outcome::Unknown, None),

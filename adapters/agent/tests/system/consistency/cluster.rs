@@ -9,12 +9,12 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use super::commands::Commands;
-use super::sandbox::{self, Cut};
 use super::schedule::{AGENTS, Backend, ETCD, Fault, Trouble};
 use super::worker::now;
-use crate::etcd::server::Etcd;
-use crate::support::cluster::agents::Agent;
-use crate::support::{Host, Server, until};
+use crate::kit::etcd::Etcd;
+use crate::kit::sandbox::{self, Cut};
+use crate::kit::wait::until;
+use crate::kit::{Agent, Host, Server};
 
 /// Seconds for which machines seem to have been running at first, and after each of their reboots.
 const UPTIMES: [i64; 2] = [2_000_000, 10];
@@ -62,15 +62,15 @@ impl Cluster {
                 0 => flags.push("-store"),
                 _ => {}
             }
-            let mut agent = Agent::on(host, dir, AGENTS[number], &flags);
-            agent.server.uptime = sandbox::is_inside().then_some(UPTIMES[0]);
-            agent.come_back();
+            let agent = Agent::named(AGENTS[number]).on(host).dir(dir).data_dir();
+            let mut agent = agent.flags("-rpc-addr=127.0.0.1:0 -retry-interval=1s").args(flags).build();
+            agent.uptime = sandbox::is_inside().then_some(UPTIMES[0]);
+            agent.start();
             agent
         });
         let (agents, down, current): (Vec<Agent>, _, _) = (agents.collect(), Vec::new(), Vec::new());
         if backend == Backend::Replicated {
-            let is_created =
-                |agent: &Agent| agent.server.output().contains("The store's voters are now a, b, c");
+            let is_created = |agent: &Agent| agent.log().contains("The store's voters are now a, b, c");
             until("the replicas have created the store", || agents.iter().any(is_created));
         }
         Cluster {
@@ -91,16 +91,16 @@ impl Cluster {
     }
 
     pub(crate) fn http(&self) -> Vec<SocketAddr> {
-        self.agents.iter().map(|agent| agent.http).collect()
+        self.agents.iter().map(Agent::http).collect()
     }
 
     /// Hosts with an agent.
     pub(crate) fn hosts(&self) -> Vec<Host> {
-        self.agents.iter().map(|agent| agent.server.host.clone()).collect()
+        self.agents.iter().map(|agent| agent.host.clone()).collect()
     }
 
     fn servers(&mut self) -> impl Iterator<Item = (&'static str, &mut Server)> {
-        let agents = AGENTS.into_iter().zip(self.agents.iter_mut().map(|agent| &mut agent.server));
+        let agents = AGENTS.into_iter().zip(self.agents.iter_mut().map(|agent| &mut **agent));
         agents.chain(ETCD.into_iter().zip(self.etcd.iter_mut().map(|member| &mut member.server)))
     }
 
@@ -124,7 +124,7 @@ impl Cluster {
             Trouble::Pause => {
                 let server = self.server(target);
                 server.is_running().then(|| {
-                    server.process().signal("STOP");
+                    server.signal("STOP");
                     Pid::from_raw(server.process().id() as i32)
                 })
             }
@@ -206,7 +206,7 @@ impl Cluster {
             let is_up = down.iter().any(|it| it == name) || server.is_running();
             if !is_up && server.age() > RESTART {
                 started += &format!("{} {name} is started\n", now());
-                server.start();
+                server.spawn();
             }
         }
         self.log += &started;
@@ -214,6 +214,6 @@ impl Cluster {
 
     /// What all servers have printed.
     pub(crate) fn output(&mut self) -> String {
-        self.servers().map(|(name, server)| format!("--- {name}\n{}", server.output())).collect()
+        self.servers().map(|(name, server)| format!("--- {name}\n{}", server.log())).collect()
     }
 }

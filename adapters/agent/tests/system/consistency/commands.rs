@@ -9,7 +9,7 @@ use nix::unistd::Pid;
 
 use super::schedule::Draw;
 use super::worker::{self, Work, now};
-use crate::support::{Host, Process};
+use crate::kit::{Host, Process, tidings};
 
 /// Work that few may do at a time.
 pub(crate) struct Job {
@@ -18,23 +18,26 @@ pub(crate) struct Job {
     pub(crate) holders: usize,
     /// After this time without its holder another one has the lock.
     pub(crate) ttl: Duration,
-    words: Vec<String>,
+    /// The subcommand and its flags.
+    line: String,
 }
 
 impl Job {
     /// `etcd`: the URL of a store that is no agent.
     pub(crate) fn all(etcd: Option<&str>) -> Vec<Job> {
-        let job = |name, holders, ttl, words: &[&str]| {
-            let words = words.iter().map(|word| (*word).to_owned()).collect();
-            Job { name, holders, ttl: Duration::from_secs(ttl), words }
+        let job = |name, holders, ttl, line: &str| Job {
+            name,
+            holders,
+            ttl: Duration::from_secs(ttl),
+            line: line.to_owned(),
         };
         let mut jobs = vec![
-            job("lock", 1, 20, &["lock", "-shell=false"]),
-            job("two", 2, 20, &["lock", "-n=2", "-shell=false"]),
-            job("elect", 1, 10, &["elect", "-ttl=10s"]),
+            job("lock", 1, 20, "lock -shell=false"),
+            job("two", 2, 20, "lock -n=2 -shell=false"),
+            job("elect", 1, 10, "elect -ttl=10s"),
         ];
         if let Some(url) = etcd {
-            jobs.push(job("etcd", 1, 10, &["elect", "-ttl=10s", &format!("-store={url}")]));
+            jobs.push(job("etcd", 1, 10, &format!("elect -ttl=10s -store={url}")));
         }
         jobs
     }
@@ -78,9 +81,10 @@ impl Commands {
             let job = &self.jobs[contender.job];
             if let Some(process) = contender.process.take_if(|process| !process.is_running()) {
                 let id = process.id();
-                let (status, printed) = process.end();
+                let output = process.end();
+                let status = output.status;
                 *self.ends.entry((job.name, status)).or_default() += 1;
-                for line in printed.lines() {
+                for line in output.stdout.lines() {
                     self.output += &format!("{} {} {id} {status:?}: {line}\n", now(), job.name);
                 }
                 contender.next = now() + contender.draw.pick(&[0, 100, 1000]) * 1_000_000;
@@ -134,13 +138,15 @@ impl Contender {
     fn start(&mut self, job: &Job, dir: &Path) -> Process {
         // Odd numbers are for commands that ignore the signal to end.
         let millis = self.draw.pick(&[300, 501, 1000, 1501, 3000, 5001, 20_000, 20_001]);
-        let http = self.host.addr(8500);
-        let mut command = self.host.command(env!("CARGO_BIN_EXE_tidings"));
-        let (first, flags) = job.words.split_first().expect("a command");
-        command.arg(first).args(flags).arg(job.name).env("TIDINGS_HTTP_ADDR", http.to_string());
-        command.arg(std::env::current_exe().unwrap());
-        command.args(["--exact", "consistency::worker::work", "--ignored", "--nocapture"]);
-        command.env(worker::ROLE, format!("{} {} {millis} {}", dir.display(), job.name, now()));
-        Process::spawn_with_stderr(command.current_dir(dir))
+        tidings(&job.line)
+            .arg(job.name)
+            .arg(std::env::current_exe().unwrap())
+            .line("--exact consistency::worker::work --ignored --nocapture")
+            .env("TIDINGS_HTTP_ADDR", self.host.addr(8500).to_string())
+            .env(worker::ROLE, format!("{} {} {millis} {}", dir.display(), job.name, now()))
+            .on(&self.host)
+            .dir(dir)
+            .merged()
+            .spawn()
     }
 }

@@ -18,6 +18,7 @@ mod cluster;
 mod commands;
 mod requests;
 mod revisions;
+#[allow(dead_code)]
 pub(crate) mod sandbox;
 mod schedule;
 pub(crate) mod worker;
@@ -30,6 +31,7 @@ use std::time::{Duration, Instant};
 use std::{env, fs, thread};
 
 use tidings_test_support::linear;
+use tidings_test_support::skip::skipped;
 
 use self::clients::{Clients, Record};
 use self::cluster::Cluster;
@@ -38,8 +40,8 @@ use self::linear::{Request, Returned};
 use self::requests::LOCK_DELAY_SECS;
 use self::schedule::{Backend, Fault};
 use self::worker::{Work, now};
-use crate::etcd::server::is_installed;
-use crate::support::skipped;
+use crate::kit::needs;
+use crate::kit::sandbox::{is_allowed, is_inside, passes_inside};
 
 const SECS: u64 = 25;
 const SEED: u64 = 1;
@@ -66,9 +68,8 @@ fn keys_and_locks_in_a_replicated_store_survive_faults() {
 
 #[test]
 fn keys_and_locks_in_etcd_survive_faults() {
-    if is_installed() {
-        run(Backend::Etcd, "consistency::keys_and_locks_in_etcd_survive_faults");
-    }
+    needs!(ETCD, ETCDCTL);
+    run(Backend::Etcd, "consistency::keys_and_locks_in_etcd_survive_faults");
 }
 
 pub(crate) fn seeds() -> Range<u64> {
@@ -83,16 +84,16 @@ fn run(backend: Backend, test: &str) {
     if env::var("TIDINGS_FAULT_STORE").is_ok_and(|only| only != store) {
         return;
     }
-    let is_allowed = !sandbox::is_inside() && sandbox::is_allowed();
+    let enters_sandbox = !is_inside() && is_allowed();
     let mut failed = Vec::new();
     for seed in seeds() {
-        if is_allowed {
-            if !sandbox::passes_inside(test, seed) {
+        if enters_sandbox {
+            if !passes_inside(test, seed) {
                 failed.push(seed);
             }
             continue;
         }
-        if !sandbox::is_inside() {
+        if !is_inside() {
             skipped("namespaces", "partitions, full disks and clock changes are left out");
         }
         let wrong = Story::run(backend, seed);

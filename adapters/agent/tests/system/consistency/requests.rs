@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use tidings_test_support::linear;
 
 use super::linear::{FENCED, KEYS, LOCK, Request, Version};
-use crate::support::web;
+use crate::kit::Response;
 
 /// How long no client can lock a key whose holder's session has ended.
 pub(crate) const LOCK_DELAY_SECS: u64 = 2;
@@ -114,7 +114,7 @@ pub(crate) fn written(
 }
 
 /// What an answer means. `Err`: it is none that a client can make sense of.
-pub(crate) fn read(request: &Request, way: Way, answer: &web::Response) -> Result<Outcome, String> {
+pub(crate) fn read(request: &Request, way: Way, answer: &Response) -> Result<Outcome, String> {
     let text = answer.text();
     let done = |answer| Ok(Outcome::Answered(answer));
     match (request, answer.status) {

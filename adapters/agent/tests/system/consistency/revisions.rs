@@ -1,7 +1,6 @@
 //! What has happened to locks in etcd, one revision after the other, and whether it may have.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::process::Command;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -9,8 +8,7 @@ use prost::Message;
 use serde_json::Value;
 
 use super::linear::{KEYS, LOCK};
-use crate::etcd::server::Etcd;
-use crate::support::Process;
+use crate::kit::etcd::Etcd;
 
 const ROOT: &str = "tidings/v1/";
 
@@ -41,9 +39,7 @@ struct Lock {
 }
 
 fn events(etcd: &Etcd) -> Vec<Event> {
-    let mut command = Command::new("etcdctl");
-    command.env("ETCDCTL_API", "3").arg(format!("--endpoints={}", etcd.client));
-    let watch = Process::spawn(command.args(["watch", ROOT, "--prefix", "--rev=1", "-w=json"]));
+    let watch = etcd.command(&["watch", ROOT, "--prefix", "--rev=1", "-w=json"]).spawn();
     let last = format!("{ROOT}z");
     etcd.ctl(&["put", &last, "the end"]);
     watch.wait_for(&format!("\"key\":\"{}\"", STANDARD.encode(&last)), 1);
