@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -14,7 +14,7 @@ use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
 use super::expectations::{Expectations, Lookup, Port};
-use crate::support::web::{Response, attempt};
+use crate::kit::{Http as _, Response};
 
 const PAUSE: Duration = Duration::from_millis(150);
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -43,7 +43,8 @@ impl Clients {
     }
 
     async fn call(&self, method: &str, path: &str, body: &str) -> Option<Response> {
-        let response = attempt((self.ip, 8500).into(), method, path, body, TIMEOUT).await;
+        let response =
+            SocketAddr::from((self.ip, 8500)).request(method, path).body(body).attempt(TIMEOUT).await;
         response.ok().filter(|response| response.status == 200)
     }
 

@@ -1,23 +1,19 @@
 //! The drill's hosts, with their agents, services and clients.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, Instant};
 use std::{env, fs, thread};
 
 use serde_json::{Value, json};
-use tempfile::TempDir;
-use tidings_test_support::wait::poll_within;
 use tokio::net::TcpListener;
 use tokio::runtime::{Builder, Handle};
 use tokio::task::JoinHandle;
 
 use super::clients::Clients;
 use super::expectations::{Expect, Expectations, Port};
-use crate::consistency::sandbox;
-use crate::support::cluster::agents::Agent;
-use crate::support::web::request;
-use crate::support::{Host, until};
+use crate::kit::wait::poll_within;
+use crate::kit::{Agent, Command, Host, Http as _, PROGRAM, sandbox};
 
 /// The first agent hosts the store.
 pub(super) const AGENTS: [&str; 5] = ["a", "b", "c", "d", "e"];
@@ -30,7 +26,6 @@ const KEYRING: &str = "keyring.json";
 /// A host with its agent.
 pub(super) struct Machine {
     pub(super) agent: Agent,
-    dir: PathBuf,
     /// The instance that is defined in a file, and probed once a minute.
     pub(super) from_file: Port,
     /// The instance that is registered over HTTP, and probed every second.
@@ -43,28 +38,23 @@ impl Machine {
         [self.from_file, self.from_client]
     }
 
-    pub(super) fn put(&self, path: &str, body: &str) {
-        let response = request(self.agent.http, "PUT", &format!("/v1/agent/{path}"), body);
-        assert_eq!(response.status, 200, "{path}: {}", response.text());
+    pub(super) fn register(&self, definition: &Value) {
+        self.agent.put("/v1/agent/service/register", definition).send().ok();
     }
 
-    pub(super) fn register(&self, definition: &Value) {
-        self.put("service/register", &definition.to_string());
+    pub(super) fn reload(&self) {
+        self.agent.put("/v1/agent/reload", "").send().ok();
     }
 
     /// Replaces the services in the agent's configuration files.
     pub(super) fn define(&self, ports: &[Port]) {
         let services: Vec<Value> = ports.iter().map(|port| definition(*port, "60s")).collect();
-        fs::write(self.dir.join("services.json"), json!({"services": services}).to_string()).unwrap();
-    }
-
-    pub(super) fn wait_until_ready(&self) {
-        until("the agent is ready", || request(self.agent.http, "GET", "/v1/status/ready", "").status == 200);
+        self.agent.write("services.json", json!({"services": services}).to_string());
     }
 
     pub(super) fn start(&mut self) {
-        self.agent.come_back();
-        self.wait_until_ready();
+        self.agent.start();
+        self.agent.wait_until_ready();
     }
 }
 
@@ -82,7 +72,7 @@ pub(super) fn definition(port: Port, interval: &str) -> Value {
 
 /// The path of the agent under test.
 pub(super) fn tested_program() -> String {
-    env::var("TIDINGS_DRILL_AGENT").unwrap_or(env!("CARGO_BIN_EXE_tidings").to_owned())
+    env::var("TIDINGS_DRILL_AGENT").unwrap_or(PROGRAM.to_owned())
 }
 
 pub(super) struct Fleet {
@@ -96,7 +86,6 @@ pub(super) struct Fleet {
     next_port: Port,
     /// Runs the services and the clients.
     runtime: Handle,
-    dir: TempDir,
     seed: u64,
     /// The logs of the agents that are gone.
     retired: String,
@@ -115,7 +104,6 @@ impl Fleet {
             services: BTreeMap::new(),
             next_port: 9000,
             runtime: runtime.handle().clone(),
-            dir: tempfile::tempdir().unwrap(),
             seed,
             retired: String::new(),
         };
@@ -123,11 +111,11 @@ impl Fleet {
         fleet.expected.begin("Start".to_owned());
         for (at, name) in AGENTS.into_iter().enumerate() {
             let mut machine = fleet.provision(name, if at == 0 { &["-store"] } else { &[] });
-            machine.agent.come_back();
+            machine.agent.start();
             fleet.machines.push(machine);
             fleet.start_clients(at);
         }
-        fleet.machines.iter().for_each(Machine::wait_until_ready);
+        fleet.machines.iter().for_each(|machine| machine.agent.wait_until_ready());
         (0..AGENTS.len()).for_each(|at| fleet.deploy_all(at));
         fleet.settle();
         fleet
@@ -136,26 +124,22 @@ impl Fleet {
     /// Sets up an unused host with the cluster's current gossip key. Its agent is not started.
     pub(super) fn provision(&mut self, name: &str, flags: &[&str]) -> Machine {
         let host = self.unused_hosts.remove(0);
-        let dir = self.dir.path().join(host.ip.to_string());
-        fs::create_dir(&dir).unwrap();
-        let keyring = self.machines.first().map(|first| fs::read_to_string(first.dir.join(KEYRING)).unwrap());
-        fs::write(dir.join(KEYRING), keyring.as_deref().unwrap_or(r#"["AAECAwQFBgcICQoLDA0ODw=="]"#))
-            .unwrap();
-        let (dns, keyring) = (format!("-dns-addr={}", host.addr(8600)), format!("-keyring-file={KEYRING}"));
-        let mut all = vec![
-            "-profile=lan",
-            "-rpc-addr=127.0.0.1:7373",
-            "-http-open",
-            "-config-file=services.json",
-            "-event-handler=service:web=(tr -d '\\n'; echo) >>handled",
-            &dns,
-            &keyring,
-        ];
-        // Agents with a snapshot rejoin in another way, so half of the seeds use one.
-        all.extend((self.seed % 2 == 1).then_some("-snapshot=snapshot"));
-        all.extend(self.seeds.iter().map(String::as_str).chain(flags.iter().copied()));
-        let agent = Agent::of_program(&self.program, host, &dir, name, &all);
-        let machine = Machine { agent, dir, from_file: 0, from_client: 0, clients: None };
+        let keyring = self.machines.first().map(|first| first.agent.read(KEYRING));
+        let agent = Agent::named(name)
+            .program(&self.program)
+            .on(host)
+            .data_dir()
+            .dns()
+            .flags("-retry-interval=1s -profile=lan -rpc-addr=127.0.0.1:7373 -http-open -config-file=services.json")
+            .arg("-event-handler=service:web=(tr -d '\\n'; echo) >>handled")
+            .file(KEYRING, keyring.as_deref().unwrap_or(r#"["AAECAwQFBgcICQoLDA0ODw=="]"#))
+            .arg(format!("-keyring-file={KEYRING}"))
+            // Agents with a snapshot rejoin in another way, so half of the seeds use one.
+            .args((self.seed % 2 == 1).then_some("-snapshot=snapshot"))
+            .args(&self.seeds)
+            .args(flags)
+            .build();
+        let machine = Machine { agent, from_file: 0, from_client: 0, clients: None };
         machine.define(&[]);
         machine
     }
@@ -166,7 +150,7 @@ impl Fleet {
 
     pub(super) fn start_clients(&mut self, at: usize) {
         let machine = &mut self.machines[at];
-        let (ip, handled) = (machine.agent.server.host.ip, machine.dir.join("handled"));
+        let (ip, handled) = (machine.agent.host.ip, machine.agent.path("handled"));
         let clients = Clients { agent: AGENTS[at], ip, handled, expected: self.expected.clone() };
         machine.clients = Some(self.runtime.spawn(clients.run()));
     }
@@ -205,7 +189,7 @@ impl Fleet {
         let machine = &mut self.machines[at];
         [machine.from_file, machine.from_client] = ports;
         machine.define(&[machine.from_file]);
-        machine.put("reload", "");
+        machine.reload();
         machine.register(&definition(machine.from_client, "1s"));
         self.expect_new(&ports);
     }
@@ -224,8 +208,7 @@ impl Fleet {
     pub(super) fn check_doctor(&self) {
         for machine in &self.machines {
             poll_within(Duration::from_secs(30), || {
-                let output = machine.agent.server.host.command(&self.program).arg("doctor").output().unwrap();
-                let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+                let printed = Command::new(&self.program).arg("doctor").on(&machine.agent.host).run().text();
                 let is_wrong =
                     ["(store-", "(dns)", "(catalog-", "Not checked"].iter().any(|it| printed.contains(it));
                 if is_wrong || !printed.contains("5 of 5 members") { Err(printed) } else { Ok(()) }
@@ -235,7 +218,7 @@ impl Fleet {
 }
 
 fn log_of(machine: &Machine) -> String {
-    format!("--- {}\n{}", machine.agent.gossip, machine.agent.server.output())
+    format!("--- {}\n{}", machine.agent.gossip(), machine.agent.log())
 }
 
 impl Drop for Fleet {

@@ -21,17 +21,15 @@ use std::env;
 
 use self::fleet::Fleet;
 use self::operations::Operation;
-use crate::consistency::{sandbox, seeds};
-use crate::support::skipped;
+use crate::consistency::seeds;
+use crate::kit::{needs, sandbox};
 
 #[test]
 fn clients_get_right_answers_during_routine_operations() {
     if sandbox::is_inside() {
         return seeds().for_each(run);
     }
-    if !sandbox::is_allowed() {
-        return skipped("namespaces", "the drill needs a separate network for each host");
-    }
+    needs!(SANDBOX);
     let test = "drill::clients_get_right_answers_during_routine_operations";
     let failed: Vec<u64> = seeds().filter(|seed| !sandbox::passes_inside(test, *seed)).collect();
     assert!(failed.is_empty(), "seeds {failed:?} failed; see above");

@@ -1,7 +1,6 @@
 //! The routine operations. Each one states what clients may see while it runs. A sleep stands for the time that a host or
 //! a service is down.
 
-use std::env;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -9,16 +8,17 @@ use fastrand::Rng;
 
 use super::expectations::{Expect, Port};
 use super::fleet::{AGENTS, Fleet, SPREAD, definition};
-use crate::consistency::sandbox::{self, Cut};
 use crate::consistency::worker::now;
-use crate::support::until;
+use crate::kit::needs::{RELEASED, released_program};
+use crate::kit::sandbox::{self, Cut};
+use crate::kit::wait::until;
+use crate::kit::{Command, Http as _};
 
 const SECOND: Duration = Duration::from_secs(1);
 /// The documented time until a lost host is marked as failed.
 const HOST_FAILURE: Duration = Duration::from_secs(6);
 /// An agent that is back within this time keeps its sessions.
 const CRASH_GRACE: Duration = Duration::from_secs(5);
-const RELEASED: &str = "TIDINGS_RELEASED";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Operation {
@@ -41,7 +41,7 @@ impl Operation {
         use Operation::*;
         let mut all = vec![Restart, Crash, Reboot, Reload, Deploy, SlowStart, Maintenance];
         all.extend([LateSeeds, DuplicateName, RotateKey, Replace]);
-        all.extend(env::var_os(RELEASED).map(|_| Upgrade));
+        all.extend(RELEASED.is_met().then_some(Upgrade));
         all
     }
 
@@ -78,12 +78,12 @@ fn crash(fleet: &mut Fleet, at: usize, downtime: Duration) {
     let crashed = Instant::now();
     machine.agent.kill();
     sleep(downtime);
-    machine.agent.come_back();
+    machine.agent.start();
     if crashed.elapsed() > CRASH_GRACE {
         println!("The agent needed {:?} to come back, so its lock is not checked", crashed.elapsed());
         fleet.expected.allow_lock_loss(AGENTS[at]);
     }
-    machine.wait_until_ready();
+    machine.agent.wait_until_ready();
     fleet.expected.set(&machine.ports(), Expect::Offered, SPREAD);
 }
 
@@ -91,7 +91,7 @@ fn power_off(fleet: &mut Fleet, at: usize) {
     fleet.expected.allow_lock_loss(AGENTS[at]);
     fleet.kill_services(&fleet.machines[at].ports(), HOST_FAILURE);
     let agent = &mut fleet.machines[at].agent;
-    sandbox::cut(&agent.server.host, Cut::All);
+    sandbox::cut(&agent.host, Cut::All);
     agent.kill();
 }
 
@@ -108,9 +108,9 @@ fn power_on(fleet: &mut Fleet, at: usize, dead: [Port; 2]) {
 fn reboot(fleet: &mut Fleet, at: usize, downtime: Duration) {
     power_off(fleet, at);
     sleep(downtime);
-    let server = &mut fleet.machines[at].agent.server;
-    server.uptime = Some(-(now() / 1_000_000_000).cast_signed());
-    sandbox::heal(&server.host);
+    let agent = &mut fleet.machines[at].agent;
+    agent.uptime = Some(-(now() / 1_000_000_000).cast_signed());
+    sandbox::heal(&agent.host);
     power_on(fleet, at, fleet.machines[at].ports());
 }
 
@@ -131,15 +131,15 @@ fn reload(fleet: &mut Fleet, at: usize) {
     let port = fleet.start_service();
     let machine = &fleet.machines[at];
     machine.define(&[machine.from_file, port]);
-    machine.put("reload", "");
+    machine.reload();
     fleet.expect_new(&[port]);
     fleet.settle();
     machine.register(&definition(port, "60s"));
     machine.define(&[machine.from_file]);
-    machine.put("reload", "");
+    machine.reload();
     fleet.settle();
     fleet.expected.set(&[port], Expect::Withheld, SPREAD);
-    machine.put(&format!("service/deregister/{port}"), "");
+    machine.agent.put(&format!("/v1/agent/service/deregister/{port}"), "").send().ok();
 }
 
 fn deploy(fleet: &mut Fleet, at: usize) {
@@ -173,12 +173,12 @@ fn switch_to(fleet: &mut Fleet, at: usize, new: Port) {
 fn maintenance(fleet: &mut Fleet, at: usize) {
     let ports = fleet.machines[at].ports();
     fleet.expected.set(&ports, Expect::Withheld, SPREAD);
-    fleet.machines[at].put("maintenance?enable=true", "");
+    fleet.machines[at].agent.put("/v1/agent/maintenance?enable=true", "").send().ok();
     fleet.settle();
     restart(fleet, at);
     fleet.settle();
     fleet.expected.set(&ports, Expect::Offered, SPREAD);
-    fleet.machines[at].put("maintenance?enable=false", "");
+    fleet.machines[at].agent.put("/v1/agent/maintenance?enable=false", "").send().ok();
 }
 
 /// The agent restarts, and reaches no other member for longer than it delays lookups.
@@ -187,11 +187,11 @@ fn late_seeds(fleet: &mut Fleet, at: usize) {
     fleet.expected.suspend(&machine.ports());
     fleet.expected.allow_lock_loss(AGENTS[at]);
     machine.agent.stop("TERM");
-    sandbox::cut(&machine.agent.server.host, Cut::All);
-    machine.agent.come_back();
+    sandbox::cut(&machine.agent.host, Cut::All);
+    machine.agent.start();
     sleep(7 * SECOND);
-    sandbox::heal(&machine.agent.server.host);
-    machine.wait_until_ready();
+    sandbox::heal(&machine.agent.host);
+    machine.agent.wait_until_ready();
     fleet.expected.set(&machine.ports(), Expect::Offered, SPREAD);
 }
 
@@ -199,23 +199,21 @@ fn duplicate_name(fleet: &mut Fleet, at: usize) {
     let (mut duplicate, port) = (fleet.provision(AGENTS[at], &[]), fleet.start_service());
     fleet.expected.set(&[port], Expect::Withheld, Duration::ZERO);
     duplicate.define(&[port]);
-    duplicate.agent.come_back();
-    until("the duplicate exits", || !duplicate.agent.server.is_running());
+    duplicate.agent.start();
+    until("the duplicate exits", || !duplicate.agent.is_running());
     fleet.retire(duplicate);
 }
 
 fn rotate_key(fleet: &Fleet, at: usize) {
-    let host = &fleet.machines[at].agent.server.host;
-    let output = host.command(&fleet.program).args(["keys", "-rotate"]).output().unwrap();
-    assert!(output.status.success(), "{output:?}");
+    Command::new(&fleet.program).line("keys -rotate").on(&fleet.machines[at].agent.host).succeeds();
 }
 
 /// Rolls every host back to the last release, and upgrades them again, in the documented order.
 fn upgrade(fleet: &mut Fleet) {
-    let (released, current) = (env::var(RELEASED).unwrap(), fleet.program.clone());
+    let (released, current) = (released_program(), fleet.program.clone());
     let back = (0..AGENTS.len()).rev().map(|at| (at, &released));
     for (at, program) in back.chain((0..AGENTS.len()).map(|at| (at, &current))) {
-        fleet.machines[at].agent.server.program.clone_from(program);
+        fleet.machines[at].agent.command.program = program.into();
         restart(fleet, at);
         fleet.settle();
     }

@@ -16,7 +16,7 @@ use tokio::time::{sleep, timeout};
 use super::ledger::{Client, Ledger, Sample};
 use super::machine::HTTP;
 use crate::drill::expectations::{Lookup, Port};
-use crate::support::web::attempt;
+use crate::kit::Http as _;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 const BLOCKING_WAIT: Duration = Duration::from_secs(10);
@@ -191,7 +191,7 @@ async fn query(stream: &mut TcpStream, names: &[Name], kind: RecordType) -> Opti
 /// The passing instances, and the index. With `stale`, Consul answers in more situations.
 async fn passing(service: &str, parameters: &str, within: Duration) -> Option<(Offers, String)> {
     let path = format!("/v1/health/service/{service}?passing&stale{parameters}");
-    let response = attempt(HTTP, "GET", &path, "", within).await.ok().filter(|it| it.status == 200)?;
+    let response = HTTP.get(&path).attempt(within).await.ok().filter(|it| it.status == 200)?;
     let offer = |Entry { node, service }| {
         let address = if service.address.is_empty() { node.address } else { service.address };
         (service.port, address.parse().ok())
@@ -204,7 +204,7 @@ async fn passing(service: &str, parameters: &str, within: Duration) -> Option<(O
 async fn leads_to_instance(addr: SocketAddr) -> Option<Instant> {
     for pause in [Duration::ZERO, RETRY_PAUSE] {
         sleep(pause).await;
-        let response = attempt(addr, "GET", "/", "", CONNECT_TIMEOUT).await;
+        let response = addr.get("/").attempt(CONNECT_TIMEOUT).await;
         if response.is_ok_and(|it| it.text() == addr.port().to_string()) {
             return Some(Instant::now());
         }

@@ -8,8 +8,8 @@ use super::counts::{Counts, table};
 use super::plan::{Plan, Planned};
 use super::systems::System;
 use super::{cases, run};
-use crate::consistency::{sandbox, seeds};
-use crate::support::skipped;
+use crate::consistency::seeds;
+use crate::kit::{needs, sandbox};
 
 /// Tells a sandbox its plan and system, as in `seed-7-Consul`.
 const TITLE: &str = "TIDINGS_LOOKUPS_RUN";
@@ -50,9 +50,7 @@ fn compare(test: &str, plans: Vec<(String, Plan)>) {
             runs.iter().find(|(title, ..)| *title == env::var(TITLE).unwrap()).unwrap();
         return println!("{COUNTS}{}", serde_json::to_string(&run::run(title, *system, plan)).unwrap());
     }
-    if !sandbox::is_allowed() || !nix::unistd::geteuid().is_root() {
-        return skipped("namespaces", "the drill needs root, for separate networks and disks");
-    }
+    needs!(SANDBOX, NAMESPACES);
 
     let jobs = env::var("TIDINGS_DRILL_JOBS").map_or(JOBS, |it| it.parse().expect("a number of sandboxes"));
     let (queue, results) = (Mutex::new(runs.iter()), Mutex::new(Vec::new()));

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::path::Path;
 use std::sync::Mutex;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -10,10 +9,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinHandle;
 
-use crate::consistency::sandbox;
 use crate::drill::expectations::Port;
-use crate::support::web::{Response, send};
-use crate::support::{Host, Server};
+use crate::kit::{Agent, AgentBuilder, Host, Request, Response, sandbox};
 
 /// The agent's HTTP address on every host. It still works when the host loses its other addresses.
 pub(super) const HTTP: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 8500);
@@ -26,26 +23,28 @@ pub(super) enum Behavior {
 }
 
 pub(super) struct Machine {
-    pub(super) agent: Server,
+    pub(super) agent: Agent,
     runtime: Runtime,
     servers: Mutex<BTreeMap<Port, (Behavior, JoinHandle<()>)>>,
 }
 
-/// The arguments of a Tidings agent, except for its gossip address. It reads `settings.json`.
-pub(super) fn tidings_arguments(name: &str, seed: &Host) -> Vec<String> {
-    let fixed = "-profile=lan -rpc-addr=127.0.0.1:7373 -dns-addr=127.0.0.1:8600 -config-file=settings.json";
-    let join = format!("-retry-join={} -retry-interval=1s", seed.addr(7946));
-    let arguments = format!("agent -node={name} -data-dir={name} -http-addr={HTTP} {fixed} {join}");
-    arguments.split(' ').map(str::to_owned).collect()
+/// A Tidings agent without a gossip address. It reads `settings.json`.
+pub(super) fn tidings_agent(name: &str, program: &str, seed: &Host) -> AgentBuilder {
+    Agent::named(name)
+        .program(program)
+        .without("-bind")
+        .data_dir()
+        .arg(format!("-http-addr={HTTP}"))
+        .flags("-profile=lan -rpc-addr=127.0.0.1:7373 -dns-addr=127.0.0.1:8600 -config-file=settings.json")
+        .join(seed.addr(7946))
 }
 
 impl Machine {
-    /// The agent is not running yet.
-    pub(super) fn new(name: &str, host: &Host, dir: &Path, program: &str, arguments: Vec<String>) -> Machine {
-        let name = name.to_owned();
+    /// The agent's name must be that of its host.
+    pub(super) fn new(agent: Agent) -> Machine {
+        let name = agent.name.clone();
         let mut builder = Builder::new_multi_thread();
         builder.worker_threads(1).enable_all().on_thread_start(move || sandbox::enter_network(&name));
-        let agent = Server::new(host.clone(), dir, program, arguments);
         Machine { agent, runtime: builder.build().unwrap(), servers: Mutex::default() }
     }
 
@@ -62,10 +61,9 @@ impl Machine {
         self.runtime.block_on(self.spawn(task)).unwrap()
     }
 
-    /// Sends a request that the agent must answer.
-    pub(super) fn request(&self, method: &'static str, path: &str, body: &str) -> Response {
-        let (path, body) = (path.to_owned(), body.to_owned());
-        self.run(async move { send(HTTP, method, &path, &[], &body).await })
+    /// Sends a request from the host's network. The agent must answer it.
+    pub(super) fn send(&self, request: Request) -> Response {
+        self.run(request.into_future())
     }
 
     /// Starts an instance's server, unless it is running with this behavior.

@@ -1,24 +1,27 @@
 //! A cluster in which every other agent runs a release. The records of 0.5.0 do not say how healthy an instance is.
 
 use std::collections::BTreeSet;
+use std::thread;
 use std::time::{Duration, Instant};
-use std::{env, thread};
 
 use serde_json::{Value, json};
-use tidings_test_support::wait::{poll, poll_within};
 
 use super::ledger::Instance;
+use super::machine::HTTP;
 use super::site::{ALL_LOOKUPS, Site, definition, ports, ttl_check};
 use super::truth::DEADLINE;
 use super::{HOLD, TAGS, deploy_broken, fail_and_recover, in_sandbox, update_healthy};
 use crate::drill::fleet::tested_program;
+use crate::kit::needs::released_program;
+use crate::kit::wait::{poll, poll_within};
+use crate::kit::{Http as _, needs};
 
 #[test]
 #[ignore = "needs an idle machine, and TIDINGS_RELEASED"]
 fn two_versions_agree_through_a_rollback_and_an_upgrade() {
+    needs!(RELEASED);
     in_sandbox("mixed::two_versions_agree_through_a_rollback_and_an_upgrade", 12, |hosts| {
-        let (current, released) =
-            (tested_program(), env::var("TIDINGS_RELEASED").expect("the agent of a release"));
+        let (current, released) = (tested_program(), released_program());
         let settings = json!({"timings": {"registry": {"records_bytes_max": 2_000_000}}});
         let mut site = Site::start("mixed", hosts, &[&current, &released], &settings);
         let everyone: Vec<usize> = (0..hosts.len()).collect();
@@ -46,7 +49,7 @@ fn two_versions_agree_through_a_rollback_and_an_upgrade() {
         for port in 6000..6100 {
             let instance = Instance { service: "leak", owner: 1, port };
             let body = definition(instance, TAGS[1], &ttl_check("1h", true));
-            let response = site.machines[1].request("PUT", "/v1/agent/service/register", &body);
+            let response = site.machines[1].send(HTTP.put("/v1/agent/service/register", body));
             // Releases after 0.5.0 reject registrations past their share.
             let text = response.text();
             assert!(response.status == 200 || text.contains("its share of the catalog"), "{text}");

@@ -36,11 +36,12 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 
 use self::ledger::Instance;
+use self::machine::HTTP;
 use self::site::{ALL_LOOKUPS, Site, definition, ttl_check};
 use super::expectations::Port;
 use super::fleet::tested_program;
-use crate::consistency::sandbox::{self, Cut};
-use crate::support::{Host, skipped};
+use crate::kit::sandbox::{self, Cut};
+use crate::kit::{Host, Http as _, needs};
 
 /// Kinds of packets, in the syntax of nft.
 const UDP: &str = "meta l4proto udp";
@@ -57,10 +58,9 @@ fn in_sandbox(test: &str, hosts: usize, drill: impl FnOnce(&[Host])) {
     if sandbox::is_inside() {
         let names: Vec<String> = (0..hosts).map(|at| format!("h{at}")).collect();
         drill(&sandbox::hosts(&names.iter().map(String::as_str).collect::<Vec<_>>()));
-    } else if sandbox::is_allowed() {
-        assert!(sandbox::passes_inside(&format!("drill::lookups::{test}"), 0), "see above");
     } else {
-        skipped("namespaces", "the drill needs a separate network for each host");
+        needs!(SANDBOX);
+        assert!(sandbox::passes_inside(&format!("drill::lookups::{test}"), 0), "see above");
     }
 }
 
@@ -145,7 +145,7 @@ fn leak(site: &Site, owner: usize, end: Instant) -> String {
     let (mut accepted, mut rejected, mut error) = (0, 0, String::new());
     for port in (10_000..).take_while(|_| Instant::now() < end) {
         let body = definition(Instance { service: "leak", owner, port }, TAGS[1], &ttl_check("1h", true));
-        let response = site.machines[owner].request("PUT", "/v1/agent/service/register", &body);
+        let response = site.machines[owner].send(HTTP.put("/v1/agent/service/register", body));
         if response.status == 200 {
             accepted += 1;
         } else {

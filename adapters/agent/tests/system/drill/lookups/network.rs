@@ -1,11 +1,9 @@
 //! The network side of each fault. Packets are dropped on the bridge, so that their sender gets no error.
 
-use std::io::Write as _;
-use std::process::{Command, Stdio};
-
 use super::fault::{Fault, Firewall};
 use super::{LARGE_UDP, UDP};
-use crate::consistency::sandbox::{self, Cut, TEST};
+use crate::kit::Command;
+use crate::kit::sandbox::{self, Cut, TEST};
 
 pub(super) const CONTAINER_BRIDGE: &str = "172.17.0.1";
 /// Connections to the gossip port, and to Consul's RPC port.
@@ -36,17 +34,13 @@ pub(super) fn begin(host: usize, fault: Fault) {
     let (table, rules) = (table(host, fault), drop_rules(host, fault));
     if !rules.is_empty() {
         let chain = format!("type filter hook forward priority 0\n{}", rules.join("\n"));
-        feed(
-            &mut Command::new("nft"),
-            "-f",
-            &format!("table bridge {table} {{\nchain drops {{\n{chain}\n}}\n}}"),
-        );
+        feed(Command::new("nft"), "-f", &format!("table bridge {table} {{\nchain drops {{\n{chain}\n}}\n}}"));
     }
     if let Some(packets) = rejected(fault) {
         let chain =
             format!("type filter hook input priority 0\niifname eth0 {packets} reject with tcp reset");
         feed(
-            &mut on_host(host, "nft"),
+            on_host(host, "nft"),
             "-f",
             &format!("table inet {table} {{\nchain rejects {{\n{chain}\n}}\n}}"),
         );
@@ -61,7 +55,7 @@ pub(super) fn end(host: usize, fault: Fault) {
         sandbox::run(&format!("nft delete table bridge {}", table(host, fault)));
     }
     if rejected(fault).is_some() {
-        feed(&mut on_host(host, "nft"), "-f", &format!("delete table inet {}", table(host, fault)));
+        feed(on_host(host, "nft"), "-f", &format!("delete table inet {}", table(host, fault)));
     }
 }
 
@@ -120,18 +114,14 @@ fn add_nat_interface(host: usize) {
 }
 
 fn on_host(host: usize, program: &str) -> Command {
-    let mut command = Command::new("nsenter");
-    command.arg(format!("--net=/run/netns/h{host}")).arg(program);
-    command
+    Command::new(program).under(["nsenter", &format!("--net=/run/netns/h{host}")])
 }
 
 fn ip(host: usize, commands: &str) {
-    feed(&mut on_host(host, "ip"), "-batch", commands);
+    feed(on_host(host, "ip"), "-batch", commands);
 }
 
 /// Runs a program that reads a script from its input. The script must succeed.
-fn feed(command: &mut Command, flag: &str, script: &str) {
-    let mut child = command.args([flag, "-"]).stdin(Stdio::piped()).spawn().unwrap();
-    writeln!(child.stdin.take().unwrap(), "{script}").unwrap();
-    assert!(child.wait().unwrap().success(), "{script}");
+fn feed(command: Command, flag: &str, script: &str) {
+    command.args([flag, "-"]).stdin(format!("{script}\n")).succeeds();
 }

@@ -5,14 +5,14 @@ use std::thread::{self, sleep};
 use std::time::Duration;
 
 use serde_json::json;
-use tidings_test_support::wait::{poll, until};
 
 use super::ledger::Instance;
 use super::site::{ALL_LOOKUPS, Site, noise};
 use super::{HOLD, LARGE_UDP, TAGS, TCP_CONNECTIONS, UDP, in_sandbox};
-use crate::consistency::sandbox::{self, Cut};
 use crate::drill::expectations::{Lookup, Port};
 use crate::drill::fleet::tested_program;
+use crate::kit::sandbox::{self, Cut};
+use crate::kit::wait::{poll, until};
 
 const OWNER: usize = 1;
 const READER: usize = 2;

@@ -7,10 +7,10 @@ use serde_json::{Value, json};
 
 use super::site::{Site, noise};
 use super::{TCP_CONNECTIONS, in_sandbox};
-use crate::consistency::sandbox::{self, Cut};
 use crate::drill::fleet::tested_program;
-use crate::support::until;
-use crate::support::web::Response;
+use crate::kit::Response;
+use crate::kit::sandbox::{self, Cut};
+use crate::kit::wait::until;
 
 const PLACEHOLDER: &str = "_pending_checks:web";
 const OWNER: usize = 0;
@@ -21,9 +21,7 @@ fn watchers_see_a_placeholder_come_and_go() {
     in_sandbox("placeholder::watchers_see_a_placeholder_come_and_go", 2, |hosts| {
         let site = Site::start("placeholder", hosts, &[&tested_program()], &json!({}));
         let get = |path: &str| site.get(READER, &format!("/v1/{path}"));
-        let get_next = |path: &str, last: &Response| {
-            get(&format!("{path}?wait=30s&index={}", last.headers["x-consul-index"]))
-        };
+        let get_next = |path: &str, last: &Response| get(&format!("{path}?wait=30s&index={}", last.index()));
         let add_check = |notes: &str| {
             let check = json!({"Name": "ready", "ServiceID": "web", "TTL": "1h", "Notes": notes});
             site.put(OWNER, "check/register", &check.to_string());

@@ -22,11 +22,9 @@ use super::site::{ALL_LOOKUPS, Site, check_update, definition, ttl_check};
 use super::systems::{self, System, path};
 use super::truth::{DEADLINE, REGISTRATION, Truth};
 use super::{TAGS, network};
-use crate::consistency::sandbox;
 use crate::consistency::worker::now;
 use crate::drill::expectations::Port;
-use crate::support::Process;
-use crate::support::web::attempt;
+use crate::kit::{Http as _, Process, sandbox};
 
 const SECOND: Duration = Duration::from_secs(1);
 const PACE: Pace = Pace { pause: SECOND, reuse: SECOND };
@@ -157,8 +155,7 @@ impl Run {
             (Arc::clone(&self.site.truth), Arc::clone(&self.site.journal), self.site.start);
         let machine = &self.site.machines[host];
         let task = machine.spawn(async move {
-            let error = match attempt(HTTP, "PUT", &format!("/v1/agent/{path}"), &body, REQUEST_TIMEOUT).await
-            {
+            let error = match HTTP.put(&format!("/v1/agent/{path}"), &body).attempt(REQUEST_TIMEOUT).await {
                 Ok(response) if response.status == 200 => return,
                 Ok(response) => format!("{} {}", response.status, response.text()),
                 Err(error) => format!("{error:?}"),
@@ -176,7 +173,7 @@ impl Run {
             let path = format!("/v1/agent/check/pass/service:{}", instance.port);
             loop {
                 // The clients show the effect of a failed renewal.
-                let _ = attempt(HTTP, "PUT", &path, "", RENEWAL_TIMEOUT).await;
+                let _ = HTTP.put(&path, "").attempt(RENEWAL_TIMEOUT).await;
                 sleep(RENEWAL_INTERVAL).await;
             }
         });
@@ -186,7 +183,7 @@ impl Run {
     fn begin(&mut self, host: usize, fault: Fault) {
         let machine = &mut self.site.machines[host];
         match fault {
-            Fault::Suspension | Fault::LongSuspension => machine.agent.process().signal("STOP"),
+            Fault::Suspension | Fault::LongSuspension => machine.agent.signal("STOP"),
             Fault::Restart => machine.agent.kill(),
             Fault::PowerLoss | Fault::Reboot | Fault::Crash => {
                 machine.agent.kill();
@@ -230,7 +227,7 @@ impl Run {
     fn end(&mut self, host: usize, fault: Fault) {
         let machine = &mut self.site.machines[host];
         if fault.is_suspension() {
-            machine.agent.process().signal("CONT");
+            machine.agent.signal("CONT");
         }
         if fault == Fault::Reboot {
             machine.agent.uptime = Some(-(now() / 1_000_000_000).cast_signed());
@@ -239,12 +236,12 @@ impl Run {
             for (port, behavior) in self.stopped.remove(&host).unwrap_or_default() {
                 machine.serve(port, behavior);
             }
-            machine.agent.start();
+            machine.agent.spawn();
             // The plan's next change needs the agent. If it does not start, its clients show that.
             let end = Instant::now() + REGISTRATION;
             while machine.agent.is_running()
                 && Instant::now() < end
-                && machine.run(attempt(HTTP, "GET", "/v1/agent/services", "", SECOND)).is_err()
+                && machine.run(HTTP.get("/v1/agent/services").attempt(SECOND)).is_err()
             {
                 thread::sleep(TICK);
             }
@@ -278,7 +275,7 @@ async fn stutter(process: u32) {
 async fn leak(owner: usize) {
     for port in 10_000..10_150 {
         let body = definition(Instance { service: "leak", owner, port }, TAGS[1], &ttl_check("1h", true));
-        let _ = attempt(HTTP, "PUT", "/v1/agent/service/register", &body, REQUEST_TIMEOUT).await;
+        let _ = HTTP.put("/v1/agent/service/register", &body).attempt(REQUEST_TIMEOUT).await;
         sleep(Duration::from_millis(100)).await;
     }
 }

@@ -13,12 +13,11 @@ use tokio::task::JoinHandle;
 
 use super::clients::{Clients, Pace};
 use super::ledger::{Client, Findings, Instance, Ledger, Samples};
-use super::machine::{Behavior, Machine, tidings_arguments};
+use super::machine::{Behavior, HTTP, Machine, tidings_agent};
 use super::truth::{DEADLINE, Truth};
-use crate::consistency::sandbox;
 use crate::drill::expectations::{Lookup, Port};
-use crate::support::web::Response;
-use crate::support::{Host, until};
+use crate::kit::wait::until;
+use crate::kit::{Command, Host, Http as _, Response, sandbox};
 
 pub(super) const ALL_LOOKUPS: [Lookup; 3] = [Lookup::Http, Lookup::BlockingQuery, Lookup::Dns];
 /// For drills with up to hundreds of instances, whose addresses do not change.
@@ -49,11 +48,9 @@ impl Site {
         let mut machines = Vec::new();
         for (at, (host, program)) in hosts.iter().zip(programs.iter().cycle()).enumerate() {
             sandbox::heal(host);
-            let name = format!("h{at}");
-            let mut arguments = tidings_arguments(&name, &hosts[0]);
-            arguments.push(format!("-bind={}", host.addr(7946)));
-            machines.push(Machine::new(&name, host, dir.path(), program, arguments));
-            machines[at].agent.start_agent();
+            let agent = tidings_agent(&format!("h{at}"), program, &hosts[0])
+                .arg(format!("-bind={}", host.addr(7946)));
+            machines.push(Machine::new(agent.on(host.clone()).dir(&dir).start()));
         }
         let mut site = Site::new(title, machines, Truth::new(hosts.len(), Vec::new()), PACE);
         site.dir = Some(dir);
@@ -90,24 +87,23 @@ impl Site {
     pub(super) fn restart_as(&mut self, host: usize, program: &str) {
         let agent = &mut self.machines[host].agent;
         agent.stop("TERM");
-        program.clone_into(&mut agent.program);
-        agent.start_agent();
+        agent.command.program = program.into();
+        agent.start();
         self.wait_until_ready(host);
     }
 
     pub(super) fn get(&self, host: usize, path: &str) -> Response {
-        self.machines[host].request("GET", path, "")
+        self.machines[host].send(HTTP.get(path))
     }
 
     pub(super) fn put(&self, host: usize, path: &str, body: &str) {
-        let response = self.machines[host].request("PUT", &format!("/v1/agent/{path}"), body);
-        assert_eq!(response.status, 200, "{path} on h{host}: {}", response.text());
+        self.machines[host].send(HTTP.put(&format!("/v1/agent/{path}"), body)).ok();
     }
 
     /// What `tidings doctor` prints on a host.
     pub(super) fn doctor(&self, host: usize) -> String {
         let agent = &self.machines[host].agent;
-        String::from_utf8(agent.host.command(&agent.program).arg("doctor").output().unwrap().stdout).unwrap()
+        Command::new(&agent.command.program).arg("doctor").on(&agent.host).run().stdout
     }
 
     /// Starts an instance's server, and records the health that the next request gives the instance.
@@ -194,7 +190,7 @@ impl Site {
     pub(super) fn save_logs(&self) {
         let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("lookups-{}.log", self.title));
         let mut logs = self.journal.lock().unwrap().clone();
-        logs.extend(self.machines.iter().map(|machine| machine.agent.output()));
+        logs.extend(self.machines.iter().map(|machine| machine.agent.log()));
         fs::write(&file, logs.join("\n")).unwrap();
         println!("  The steps and the agents' logs are in {}", file.display());
     }

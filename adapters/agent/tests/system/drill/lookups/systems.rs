@@ -1,20 +1,18 @@
 //! Sets up a cluster of Tidings or of Consul for a plan, with the same addresses, ports, disks and shortened timers.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 use std::{env, fs};
 
 use serde_json::{Value, json};
 
 use super::fault::{Binding, Fault};
-use super::machine::{HTTP, Machine, tidings_arguments};
+use super::machine::{HTTP, Machine, tidings_agent};
 use super::network;
 use super::plan::{HOSTS, Plan};
-use crate::consistency::sandbox;
 use crate::drill::fleet::tested_program;
-use crate::support::web::attempt;
-use crate::support::{Host, Process, until};
+use crate::kit::wait::until;
+use crate::kit::{Agent, AgentBuilder, Command, Host, Http as _, Process, sandbox};
 
 /// The agents' working directory, on the sandbox's own file system in memory.
 const DIR: &str = "/run/lookups";
@@ -49,19 +47,18 @@ pub(super) fn start(system: System, plan: &Plan) -> (Vec<Machine>, Vec<Option<Pr
         let faults: Vec<Fault> = plan.faults_of(at).collect();
         network::prepare(at, &faults);
         disks.push(mount_disk(at, &faults));
-        let mut words = vec!["CHECKPOINT_DISABLE=1".to_owned()];
+        // With `env`, the variables apply only to the agent, and not to `nsenter` or `unshare`.
+        let mut wrapper = vec!["env".to_owned(), "CHECKPOINT_DISABLE=1".to_owned()];
         if faults.iter().any(|it| matches!(it, Fault::ClockStep(_))) {
-            words.extend(fake_clock(at));
+            wrapper.extend(fake_clock(at));
         }
-        words.extend(command(system, at, &hosts, &faults));
-        machines.push(Machine::new(&names[at], host, Path::new(DIR), "env", words));
-        machines[at].agent.start_agent();
+        let agent = agent(system, at, &hosts, &faults).under(wrapper).on(host.clone()).dir(DIR);
+        machines.push(Machine::new(agent.start()));
     }
     let reachable = HOSTS - plan.faults.iter().filter(|it| it.fault.is_from_start()).count();
     for machine in &machines {
         until("the agent knows the others", || {
-            let response =
-                machine.run(attempt(HTTP, "GET", "/v1/catalog/nodes", "", Duration::from_secs(10)));
+            let response = machine.run(HTTP.get("/v1/catalog/nodes").attempt(Duration::from_secs(10)));
             response.is_ok_and(|it| it.status == 200 && it.json().as_array().unwrap().len() >= reachable)
         });
     }
@@ -94,19 +91,19 @@ fn settings(system: System, plan: &Plan) -> Value {
     settings
 }
 
-/// The program and arguments of a host's agent.
-fn command(system: System, at: usize, hosts: &[Host], faults: &[Fault]) -> Vec<String> {
-    let (mut words, port) = match system {
-        System::Tidings => {
-            ([vec![tested_program()], tidings_arguments(&format!("h{at}"), &hosts[0])].concat(), ":7946")
-        }
+/// A host's agent, with its program and flags.
+fn agent(system: System, at: usize, hosts: &[Host], faults: &[Fault]) -> AgentBuilder {
+    let name = format!("h{at}");
+    let (agent, port) = match system {
+        System::Tidings => (tidings_agent(&name, &tested_program(), &hosts[0]), ":7946"),
         System::Consul => {
             let role = if at == 0 { "-server -bootstrap" } else { "-retry-interval=1s" };
-            let arguments = format!("agent -node=h{at} -data-dir=h{at} -config-file=settings.json {role}");
-            let mut words = vec![env::var("TIDINGS_CONSUL").unwrap()];
-            words.extend(arguments.split(' ').map(str::to_owned));
-            words.extend((at > 0).then(|| format!("-retry-join={}", hosts[0].ip)));
-            (words, "")
+            let agent = Agent::named(&name)
+                .program(env::var("TIDINGS_CONSUL").unwrap())
+                .without_defaults()
+                .flags(&format!("-node={name} -data-dir={name} -config-file=settings.json {role}"))
+                .args((at > 0).then(|| format!("-retry-join={}", hosts[0].ip)));
+            (agent, "")
         }
     };
     let address = faults.iter().find_map(|fault| match fault {
@@ -121,8 +118,7 @@ fn command(system: System, at: usize, hosts: &[Host], faults: &[Fault]) -> Vec<S
         Fault::NewAddress(Binding::Default) | Fault::SecondNic | Fault::SecondNicLater => Some(None),
         _ => None,
     });
-    words.extend(address.unwrap_or_else(|| Some(format!("-bind={}{port}", hosts[at].ip))));
-    words
+    agent.args(address.unwrap_or_else(|| Some(format!("-bind={}{port}", hosts[at].ip))))
 }
 
 /// The variables with which the agent's wall clock follows a file. Go does not read the time through libc, so they have
@@ -156,8 +152,7 @@ fn mount_disk(at: usize, faults: &[Fault]) -> Option<Process> {
         _ => {
             fs::create_dir(&backing).unwrap();
             fs::write(backing.join("mounted"), "").unwrap();
-            let process =
-                Process::spawn_with_stderr(Command::new("bindfs").arg("-f").arg(&backing).arg(&dir));
+            let process = Command::new("bindfs").arg("-f").arg(&backing).arg(&dir).spawn();
             until("bindfs has mounted the disk", || fs::remove_file(dir.join("mounted")).is_ok());
             return Some(process);
         }

@@ -8,12 +8,10 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 use std::{env, mem, thread};
 
-use tidings_test_support::wait::{TIMEOUT, poll};
-
-use super::site::{CLIENT, CURRENT, DATABASE, Site};
+use super::site::{CLIENT, DATABASE, Site};
 use crate::drill::expectations::time_of_day;
-use crate::support::Process;
-use crate::support::web::attempt;
+use crate::kit::wait::{TIMEOUT, poll};
+use crate::kit::{Command, Http as _, Process};
 
 const WRITE_INTERVAL: Duration = Duration::from_millis(50);
 /// Patroni's TTL, which is longer than that of `tidings lock`.
@@ -29,12 +27,11 @@ impl Applications {
     pub(super) fn start(site: &Site) -> Applications {
         let token = site.token("application");
         let patroni = Patroni::start(site, &token);
-        let mut command = site.command(CLIENT, CURRENT);
-        command.args(["lock", "job", "echo started; exec sleep infinity"]).env("TIDINGS_HTTP_TOKEN", &token);
-        let lock = Process::spawn_with_stderr(&mut command);
+        let lock = site.command(CLIENT, "lock job").arg("echo started; exec sleep infinity");
+        let lock = lock.env("TIDINGS_HTTP_TOKEN", &token).env("SHELL", "/bin/sh").spawn();
         lock.wait_for("started", 1);
         let writes = Arc::default();
-        let (agent, record) = (site.http(CLIENT), Arc::downgrade(&writes));
+        let (agent, record) = (site[CLIENT].http(), Arc::downgrade(&writes));
         thread::spawn(move || write_keys(agent, &token, &record));
         Applications { writes, lock, patroni }
     }
@@ -55,7 +52,7 @@ impl Applications {
                 mem::take(&mut writes.errors),
             ))
         });
-        let stored = site.ok(CLIENT, "GET", "/v1/kv/written/?keys", "").json();
+        let stored = site[CLIENT].get("/v1/kv/written/?keys").send().ok().json();
         let stored: BTreeSet<String> = serde_json::from_value(stored).unwrap();
         let lost: Vec<_> = acknowledged.difference(&stored).collect();
         assert!(lost.is_empty(), "acknowledged writes are lost: {lost:?}");
@@ -102,7 +99,7 @@ async fn write_keys(agent: SocketAddr, token: &str, record: &Weak<Mutex<Writes>>
     for number in 0_u64.. {
         tokio::time::sleep(WRITE_INTERVAL).await;
         let key = format!("written/{number}");
-        let outcome = attempt(agent, "PUT", &format!("/v1/kv/{key}?token={token}"), "value", TIMEOUT).await;
+        let outcome = agent.put(&format!("/v1/kv/{key}?token={token}"), "value").attempt(TIMEOUT).await;
         let Some(record) = record.upgrade() else { return };
         let mut writes = record.lock().unwrap();
         match outcome {
@@ -127,10 +124,13 @@ impl Patroni {
     fn start(site: &Site, token: &str) -> Patroni {
         let python = env::var("TIDINGS_PATRONI").expect("TIDINGS_PATRONI is set");
         let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/clients/failover.py");
-        let (mut command, agent) = (site.command(DATABASE, &python), site.http(DATABASE).to_string());
-        command.args(["-B", script, "--stay", &agent, &agent]);
-        command.env("ADDRESSES", "127.0.0.2 127.0.0.3").env("PATRONI_CONSUL_TOKEN", token);
-        let mut script = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        let (agent, http) = (&site[DATABASE], site[DATABASE].http().to_string());
+        let command = Command::new(python)
+            .args(["-B", script, "--stay", &http, &http])
+            .envs([("ADDRESSES", "127.0.0.2 127.0.0.3"), ("PATRONI_CONSUL_TOKEN", token)])
+            .on(&agent.host)
+            .dir(agent.dir());
+        let mut script = command.to_std().stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         let lines = BufReader::new(script.stdout.take().unwrap()).lines();
         let mut patroni = Patroni { script, lines };
         patroni.expect_line("ready");

@@ -9,13 +9,12 @@ mod site;
 
 use std::env;
 
-use tidings_test_support::wait::poll;
-
 use self::applications::Applications;
-use self::site::{APPLICATION_HOSTS, CLIENT, CURRENT, REDUNDANCY, REPLICA, Site};
+use self::site::{APPLICATION_HOSTS, CLIENT, REDUNDANCY, REPLICA, Site};
 use super::expectations::time_of_day;
-use crate::consistency::sandbox;
-use crate::support::until;
+use crate::kit::needs::Need;
+use crate::kit::wait::{poll, until};
+use crate::kit::{Http as _, PROGRAM, needs, sandbox};
 
 type Operation = fn(&mut Site, &mut Applications);
 
@@ -30,10 +29,15 @@ const OPERATIONS: [(&str, Operation); 7] = [
     ("TooMuchData", too_much_data),
 ];
 const OUT_OF_SPACE: &str = "the store is out of space";
+const PATRONI: Need =
+    Need::Capability("patroni", "TIDINGS_PATRONI does not name a Python interpreter", || {
+        env::var_os("TIDINGS_PATRONI").is_some()
+    });
 
 #[test]
 #[ignore = "takes minutes, and needs root and Patroni: `.ci/long drills` runs it"]
 fn applications_survive_replica_maintenance() {
+    needs!(NAMESPACES, IP, NFT, PATRONI);
     if !sandbox::is_inside() {
         let test = "drill::replicas::applications_survive_replica_maintenance";
         return assert!(sandbox::passes_inside_as_root(test), "the drill failed; see above");
@@ -45,7 +49,7 @@ fn applications_survive_replica_maintenance() {
     }
     let mut site = match operations[0].0 {
         "Upgrade" => Site::start(&env::var("TIDINGS_RELEASED").expect("TIDINGS_RELEASED is set")),
-        _ => Site::start(CURRENT),
+        _ => Site::start(PROGRAM),
     };
     let mut applications = Applications::start(&site);
     for (name, perform) in operations {
@@ -66,10 +70,10 @@ fn take_next(site: &Site, remaining: &mut Vec<&'static str>) -> Option<&'static 
 fn upgrade(site: &mut Site, applications: &mut Applications) {
     let (mut replicas, mut others) = (site.replicas(), APPLICATION_HOSTS.into_iter());
     while let Some(name) = take_next(site, &mut replicas).or_else(|| others.next()) {
-        let agent = site.agent(name);
+        let agent = &mut site[name];
         agent.stop("TERM");
-        CURRENT.clone_into(&mut agent.server.program);
-        agent.come_back();
+        agent.command.program = PROGRAM.into();
+        agent.start();
         site.wait_until_healthy();
         site.wait_for_200(name, REDUNDANCY);
         applications.check(site, &format!("{name} is upgraded"));
@@ -79,14 +83,13 @@ fn upgrade(site: &mut Site, applications: &mut Applications) {
 /// With one voter down and no spare, another voter must not leave.
 fn refused_leave(site: &mut Site, applications: &mut Applications) {
     let down = site.follower();
-    site.agent(down).stop("TERM");
+    site[down].stop("TERM");
     for name in site.replicas().into_iter().filter(|name| *name != down) {
-        let (status, printed) = site.run(name, "leave");
-        assert!(status == 1 && printed.contains("-force"), "{name} exited with {status}: {printed}");
+        site.command(name, "leave").fails_with(1).stdout_has("-force");
         applications.check(site, &format!("{name} has refused to leave"));
-        assert!(site.agent(name).server.is_running());
+        assert!(site[name].is_running());
     }
-    site.agent(down).come_back();
+    site[down].start();
     site.wait_for_200(CLIENT, REDUNDANCY);
 }
 
@@ -94,17 +97,17 @@ fn refused_leave(site: &mut Site, applications: &mut Applications) {
 fn replace_with_leave(site: &mut Site, applications: &mut Applications) {
     let mut remaining = site.replicas();
     while let Some(old) = take_next(site, &mut remaining) {
-        let new = site.add_replica(CURRENT);
+        let new = site.add_replica(PROGRAM);
         site.wait_for_200(new, "/v1/status/ready");
-        let http = format!("-http-addr={}", site.agent(old).http);
+        let http = format!("-http-addr={}", site[old].http());
         match remaining.len() {
             2 => site.succeed(old, "leave -rpc-addr=127.0.0.1:7373"),
             1 => site.succeed(old, &format!("leave {http}")),
-            _ => drop(site.ok(old, "PUT", "/v1/agent/leave", "")),
+            _ => drop(site[old].put("/v1/agent/leave", "").send().ok()),
         }
         let voters = site.voters();
         assert!(voters.iter().any(|it| it == new), "{old} has left, but the voters are {voters:?}");
-        until("the agent exits", || !site.agent(old).server.is_running());
+        until("the agent exits", || !site[old].is_running());
         site.discard(old);
     }
     assert_eq!(site.voters(), site.replicas());
@@ -117,13 +120,13 @@ fn replace_with_signals(site: &mut Site, applications: &mut Applications) {
     let mut remaining = site.replicas();
     while let Some(old) = take_next(site, &mut remaining) {
         // A group may launch the new host before or after it terminates the old one.
-        let early = (remaining.len() != 1).then(|| site.add_replica(CURRENT));
+        let early = (remaining.len() != 1).then(|| site.add_replica(PROGRAM));
         early.inspect(|new| site.wait_for_200(new, REPLICA));
         site.wait_for_200(CLIENT, REDUNDANCY);
-        site.agent(old).stop(if remaining.is_empty() { "INT" } else { "TERM" });
+        site[old].stop(if remaining.is_empty() { "INT" } else { "TERM" });
         assert_eq!(site.probe(CLIENT, REDUNDANCY).status, 503, "{old} has stopped");
         site.discard(old);
-        let new = early.unwrap_or_else(|| site.add_replica(CURRENT));
+        let new = early.unwrap_or_else(|| site.add_replica(PROGRAM));
         applications.check(site, &format!("{old} is gone"));
         site.wait_for_200(CLIENT, REDUNDANCY);
         assert_eq!(site.voters(), site.replicas());
@@ -141,9 +144,9 @@ fn full_disks(site: &mut Site, applications: &mut Applications) {
             site.probe(name, REPLICA).status == 503
         });
         applications.check(site, &format!("the disk of {name} is full"));
-        assert_eq!(site.probe(name, REPLICA).status, 503);
-        assert_eq!(site.probe(CLIENT, REDUNDANCY).status, 503);
-        assert_eq!(site.probe(name, "/v1/status/ready").status, 200);
+        site.probe(name, REPLICA).has_status(503);
+        site.probe(CLIENT, REDUNDANCY).has_status(503);
+        site.probe(name, "/v1/status/ready").ok();
         site.free_disk(name);
         site.wait_for_200(name, REPLICA);
         site.wait_for_200(CLIENT, REDUNDANCY);
@@ -158,7 +161,7 @@ fn low_disk(site: &mut Site, applications: &mut Applications) {
     site.fill_disk(first, FREE);
     until("the leader hands over", || site.leader() != first);
     applications.check(site, &format!("{first} is low on space"));
-    site.ok(CLIENT, "PUT", "/v1/kv/ballast/fixed", "1");
+    site[CLIENT].put("/v1/kv/ballast/fixed", "1").send().ok();
     let second = site.leader();
     site.fill_disk(second, FREE);
     grow_until_rejected(site, 1 << 10);
@@ -171,13 +174,10 @@ fn low_disk(site: &mut Site, applications: &mut Applications) {
 /// The store outgrows all three disks, and deleting keys is enough to recover.
 fn too_much_data(site: &mut Site, applications: &mut Applications) {
     const SIZE: usize = 256 << 10;
-    site.ok(CLIENT, "PUT", "/v1/kv/ballast/fixed", "1");
+    site[CLIENT].put("/v1/kv/ballast/fixed", "1").send().ok();
     grow_until_rejected(site, SIZE);
     check_without_space(site, applications);
-    poll(|| {
-        let response = site.call(CLIENT, "PUT", "/v1/kv/large", &"x".repeat(SIZE));
-        if response.status == 200 { Ok(()) } else { Err(response.text()) }
-    });
+    site[CLIENT].put("/v1/kv/large", "x".repeat(SIZE)).until(|response| response.status == 200);
     site.wait_for_200(CLIENT, REDUNDANCY);
     applications.check(site, "the keys are deleted");
 }
@@ -186,7 +186,7 @@ fn grow_until_rejected(site: &Site, value_size: usize) {
     let (value, mut count) = ("x".repeat(value_size), 0);
     let rejection = poll(|| {
         count += 1;
-        let response = site.call(CLIENT, "PUT", &format!("/v1/kv/ballast/{count}"), &value);
+        let response = site[CLIENT].put(&format!("/v1/kv/ballast/{count}"), &value).send();
         if response.status == 200 { Err(format!("{count} writes were accepted")) } else { Ok(response) }
     });
     println!("Write {count} of {value_size} bytes: {}", rejection.text());
@@ -195,11 +195,11 @@ fn grow_until_rejected(site: &Site, value_size: usize) {
 
 /// Checks everything that must work while the store is out of space. The last check deletes the ballast.
 fn check_without_space(site: &Site, applications: &mut Applications) {
-    site.ok(CLIENT, "PUT", "/v1/kv/ballast/fixed", "2");
-    assert_eq!(site.ok(CLIENT, "GET", "/v1/kv/ballast/fixed?raw", "").text(), "2");
+    site[CLIENT].put("/v1/kv/ballast/fixed", "2").send().ok();
+    assert_eq!(site[CLIENT].get("/v1/kv/ballast/fixed?raw").send().ok().text(), "2");
     site.succeed(CLIENT, "lock another-job true");
     site.succeed(CLIENT, "backup store.snap");
     site.succeed(CLIENT, "restore -check store.snap");
     applications.outlast_leases();
-    site.ok(CLIENT, "DELETE", "/v1/kv/ballast/?recurse", "");
+    site[CLIENT].delete("/v1/kv/ballast/?recurse").send().ok();
 }

@@ -1,22 +1,18 @@
 //! The hosts of the replica drill, and what an operator can do with them.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::ops::{Index, IndexMut};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 use std::{fs, thread};
 
 use serde_json::Value;
 use tempfile::TempDir;
-use tidings_test_support::wait::{poll, poll_within};
 
-use crate::consistency::sandbox::{self, Cut};
-use crate::support::cluster::agents::Agent;
-use crate::support::web::{Response, request};
-use crate::support::{Host, Process};
+use crate::kit::sandbox::{self, Cut};
+use crate::kit::wait::{poll, poll_within};
+use crate::kit::{Agent, Command, Host, Http as _, Response, tidings};
 
-pub(super) const CURRENT: &str = env!("CARGO_BIN_EXE_tidings");
 pub(super) const REPLICA: &str = "/v1/status/replica";
 pub(super) const REDUNDANCY: &str = "/v1/status/redundancy";
 /// The host of the writer and of `tidings lock`.
@@ -79,7 +75,7 @@ impl Site {
         }
         site.wait_until_healthy();
         fs::write(site.path("store.hcl"), format!("{STORE_CONFIG}store_bootstrap = false\n")).unwrap();
-        assert_eq!(request(site.http(CLIENT), "PUT", "/v1/kv/anonymous", "").status, 403);
+        site[CLIENT].put("/v1/kv/anonymous", "").token("").send().has_status(403);
         site
     }
 
@@ -89,10 +85,8 @@ impl Site {
 
     /// Returns the token's definition.
     fn create_token(&self, name: &str, policy: &str) -> String {
-        let words = format!("token create {name} -policy={policy} -secret-file={name}.token");
-        let output = Command::new(CURRENT).args(words.split(' ')).current_dir(&self.dir).output().unwrap();
-        assert!(output.status.success(), "{output:?}");
-        String::from_utf8(output.stdout).unwrap()
+        let line = format!("token create {name} -policy={policy} -secret-file={name}.token");
+        tidings(&line).dir(&self.dir).succeeds().stdout
     }
 
     pub(super) fn token(&self, name: &str) -> String {
@@ -100,16 +94,17 @@ impl Site {
     }
 
     fn start_agent(&mut self, name: &'static str, program: &str, flags: &[&str]) {
-        let mut all = vec![
-            "-profile=lan",
-            "-rpc-addr=127.0.0.1:7373",
-            "-encrypt=AAECAwQFBgcICQoLDA0ODw==",
-            "-config-file=tidings.hcl",
-        ];
-        all.extend(self.seeds.iter().map(String::as_str).chain(flags.iter().copied()));
-        let host = self.unused_hosts.remove(name).unwrap();
-        let mut agent = Agent::of_program(program, host, self.dir.path(), name, &all);
-        agent.come_back();
+        let agent = Agent::named(name)
+            .program(program)
+            .on(self.unused_hosts.remove(name).unwrap())
+            .dir(&self.dir)
+            .data_dir()
+            .flags("-retry-interval=1s -profile=lan -rpc-addr=127.0.0.1:7373")
+            .flags("-encrypt=AAECAwQFBgcICQoLDA0ODw== -config-file=tidings.hcl")
+            .args(&self.seeds)
+            .args(flags)
+            .token(&self.token("operator"))
+            .start();
         self.agents.insert(name, agent);
     }
 
@@ -124,7 +119,7 @@ impl Site {
     /// Takes a host off the network for good.
     pub(super) fn discard(&mut self, name: &str) {
         let agent = self.agents.remove(name).unwrap();
-        sandbox::cut(&agent.server.host, Cut::All);
+        sandbox::cut(&agent.host, Cut::All);
         self.retired += &log_of(name, &agent);
     }
 
@@ -136,52 +131,20 @@ impl Site {
         fs::remove_file(self.path(name).join("filler")).unwrap();
     }
 
-    pub(super) fn agent(&mut self, name: &str) -> &mut Agent {
-        self.agents.get_mut(name).unwrap()
+    /// A command of this build that the operator runs on a host. It is given only the agent's HTTP address.
+    pub(super) fn command(&self, name: &str, line: &str) -> Command {
+        self[name].command(line).env_remove("TIDINGS_RPC_ADDR").merged()
     }
 
-    pub(super) fn http(&self, name: &str) -> SocketAddr {
-        self.agents[name].http
-    }
-
-    /// A command that runs on a host.
-    pub(super) fn command(&self, name: &str, program: &str) -> Command {
-        let mut command = self.agents[name].server.host.command(program);
-        command.current_dir(&self.dir).env("TIDINGS_HTTP_ADDR", self.http(name).to_string());
-        command
-    }
-
-    /// Runs `tidings` as the operator. Returns its exit status and everything that it printed.
-    pub(super) fn run(&self, name: &str, words: &str) -> (i32, String) {
-        let mut command = self.command(name, CURRENT);
-        command.args(words.split(' ')).env("TIDINGS_HTTP_TOKEN", self.token("operator"));
-        let (status, printed) = Process::spawn_with_stderr(&mut command).end();
-        (status.unwrap(), printed)
-    }
-
+    /// Runs a command that must succeed, and adds its output to the drill's.
     #[track_caller]
-    pub(super) fn succeed(&self, name: &str, words: &str) {
-        let (status, printed) = self.run(name, words);
-        print!("{name}$ tidings {words}\n{printed}");
-        assert_eq!(status, 0);
-    }
-
-    /// Sends a request as the operator.
-    pub(super) fn call(&self, name: &str, method: &str, path: &str, body: &str) -> Response {
-        let separator = if path.contains('?') { '&' } else { '?' };
-        request(self.http(name), method, &format!("{path}{separator}token={}", self.token("operator")), body)
-    }
-
-    #[track_caller]
-    pub(super) fn ok(&self, name: &str, method: &str, path: &str, body: &str) -> Response {
-        let response = self.call(name, method, path, body);
-        assert_eq!(response.status, 200, "{method} {path} at {name}: {}", response.text());
-        response
+    pub(super) fn succeed(&self, name: &str, line: &str) {
+        print!("{name}$ tidings {line}\n{}", self.command(name, line).succeeds().stdout);
     }
 
     /// Requests a health check, without a token.
     pub(super) fn probe(&self, name: &str, path: &str) -> Response {
-        request(self.http(name), "GET", path, "")
+        self[name].get(path).token("").send()
     }
 
     #[track_caller]
@@ -194,14 +157,14 @@ impl Site {
 
     #[track_caller]
     pub(super) fn wait_until_healthy(&self) {
-        poll(|| match self.run(CLIENT, "store status") {
-            (0, _) => Ok(()),
-            (_, printed) => Err(printed),
+        poll(|| match self.command(CLIENT, "store status").run() {
+            output if output.code() == 0 => Ok(()),
+            output => Err(output.stdout),
         });
     }
 
     fn replication(&self) -> Value {
-        self.ok(CLIENT, "GET", "/v1/control/store-status", "").json()["replication"].take()
+        self[CLIENT].get("/v1/control/store-status").send().ok().json()["replication"].take()
     }
 
     /// The hosts that have the store's settings, sorted by name.
@@ -229,8 +192,23 @@ impl Site {
     }
 }
 
+/// The agent on a host. Its commands and requests send the operator's token.
+impl Index<&str> for Site {
+    type Output = Agent;
+
+    fn index(&self, name: &str) -> &Agent {
+        &self.agents[name]
+    }
+}
+
+impl IndexMut<&str> for Site {
+    fn index_mut(&mut self, name: &str) -> &mut Agent {
+        self.agents.get_mut(name).unwrap()
+    }
+}
+
 fn log_of(name: &str, agent: &Agent) -> String {
-    format!("--- {name}\n{}", agent.server.output())
+    format!("--- {name}\n{}", agent.log())
 }
 
 impl Drop for Site {

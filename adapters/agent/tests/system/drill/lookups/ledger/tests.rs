@@ -1,10 +1,10 @@
 //! Histories of one instance on `h1`, as a client on `h0` sees them, with and without planted mistakes.
 
 use super::*;
-use crate::consistency::sandbox::Cut;
 use crate::drill::lookups::counts::Share;
 use crate::drill::lookups::fault::{Binding, Fault, Firewall};
 use crate::drill::lookups::truth::{DEADLINE, Truth};
+use crate::kit::sandbox::Cut;
 
 const INSTANCE: Instance = Instance { service: "web", owner: 1, port: 1000 };
 const CLIENT: Client = Client { host: 0, lookup: Lookup::Dns, service: "web" };
