@@ -8,7 +8,8 @@ use tidings_core::wire::msgpack::Writer;
 use tidings_core::wire::serf_message::SerfType;
 use tidings_core::wire::{Keyring, compress, crc, lzw, seal};
 
-use crate::serf::harness::{Peer, Serf, serf_is_here};
+use crate::kit::needs;
+use crate::serf::harness::{Peer, Serf};
 use crate::serf::hostile::{Draw, Target, many_connections, pack, read_to_end, recorded};
 
 const COMPOUND: u8 = MessageType::Compound as u8;
@@ -221,11 +222,9 @@ fn what_kills_serf_does_not_kill_us() {
 
 #[test]
 fn what_kills_serf_stops_at_us() {
-    if !serf_is_here() {
-        return;
-    }
+    needs!(SERF);
     let target = Target::start(&[]);
-    let serf = Peer::start(Serf, "fragile", &[]);
+    let serf = Peer::start(Serf.agent("fragile"));
     serf.join(&target.victim);
     for packet in killers() {
         target.datagram(&packet);
@@ -277,7 +276,7 @@ fn slow_silent_and_countless_streams_block_no_others() {
         }
         std::thread::sleep(Duration::from_millis(50));
     }
-    let crowd = many_connections(target.victim.gossip, 2_000);
+    let crowd = many_connections(target.victim.gossip(), 2_000);
     target.has_survived(false);
     // No connection stays open for ever.
     for stream in silent.into_iter().chain(half_open) {

@@ -55,7 +55,7 @@ fn send_all(addr: SocketAddr, bytes: &[u8]) -> TcpStream {
 #[test]
 fn random_and_damaged_requests_are_rejected() {
     let target = Target::start(&[]);
-    let addr = target.victim.rpc;
+    let addr = target.victim.rpc();
     let mut draw = Draw::new(3);
     for round in 0..300 {
         let len = draw.below(600);
@@ -93,7 +93,7 @@ fn random_and_damaged_requests_are_rejected() {
 #[test]
 fn claims_of_gigabytes_are_not_believed() {
     let target = Target::start(&[]);
-    let addr = target.victim.rpc;
+    let addr = target.victim.rpc();
     let zeros = vec![0; 8 << 20];
     for huge in HUGE {
         // As a header, as a value of a header, as a body, and as the list of a join.
@@ -134,7 +134,7 @@ fn a_list_of_too_many_addresses_is_rejected() {
     });
     body.extend([0xdd, 0, 0x10, 0, 0]);
     body.extend(std::iter::repeat_n(0xa0, 1 << 20));
-    let stream = send(target.victim.rpc, &[handshake(), request("join", 1), body].concat());
+    let stream = send(target.victim.rpc(), &[handshake(), request("join", 1), body].concat());
     assert_eq!(succeeded(stream), [0]);
     target.victim.wait_for("decode of join failed", 1);
     target.has_survived(false);
@@ -143,7 +143,7 @@ fn a_list_of_too_many_addresses_is_rejected() {
 #[test]
 fn slow_deaf_and_countless_clients_block_no_others() {
     let target = Target::start(&[]);
-    let addr = target.victim.rpc;
+    let addr = target.victim.rpc();
     let half: Vec<TcpStream> = (0..200).map(|_| send(addr, &handshake()[..9])).collect();
     // They keep sending requests, and never read.
     let deaf: Vec<_> = (0..8)
@@ -169,7 +169,7 @@ fn slow_deaf_and_countless_clients_block_no_others() {
 #[test]
 fn members_are_listed_while_the_port_is_crowded() {
     let target = Target::start(&[]);
-    let crowd = many_connections(target.victim.rpc, 2_000);
+    let crowd = many_connections(target.victim.rpc(), 2_000);
     target.has_survived(false);
     drop(crowd);
 }

@@ -4,18 +4,24 @@
 //! On a busy machine times mean nothing, so they are only printed. With `TIDINGS_WAN_FLAPS=N`, for a quiet one, they
 //! must hold, and the link is cut and healed N times more.
 
-use std::process::{Command, Stdio};
+use std::net::Ipv4Addr;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
-use tidings_test_support::process::Process;
-use tidings_test_support::skip::{is_here, skipped};
 
-use crate::serf::harness::wait_until;
-use crate::serf::network::succeeds;
+use crate::kit::needs::Need;
+use crate::kit::wait::poll_within;
+use crate::kit::{Agent, Command, Host, Process, needs, shell};
+use crate::serf::harness::LONG_TIMEOUT;
+use crate::serf::network::works_in_named_network;
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_tidings");
+const VDE: Need = Need::Program("vde_switch", "-v", "vde-switch");
+const TAP_DEVICES: Need =
+    Need::Capability("tap-devices", "network namespaces with tap devices are not allowed", || {
+        works_in_named_network("ip link add name bridge type bridge && ip tuntap add dev eth0 mode tap")
+    });
+
 /// One way, on the link of each datacenter.
 const DELAY_MS: u64 = 25;
 const ROUND_TRIP: Duration = Duration::from_millis(4 * DELAY_MS);
@@ -24,42 +30,32 @@ const WEB: &str = "/v1/health/service/web?dc=dc2";
 struct Sites {
     prefix: String,
     /// By datacenter, then by host; the last host is no gateway.
-    agents: Vec<Vec<Process>>,
+    agents: Vec<Vec<Agent>>,
     links: Vec<Process>,
     dir: TempDir,
 }
 
 impl Sites {
-    /// `None`: this machine does not allow it.
-    fn build() -> Option<Sites> {
-        let tools =
-            [("ip", "-Version", "iproute2"), ("curl", "-V", "curl"), ("vde_switch", "-v", "vde-switch")];
-        if !tools.iter().all(|(program, words, package)| is_here(program, words, package)) {
-            return None;
-        }
+    fn build() -> Sites {
         let (prefix, dir) = (format!("wan{}", std::process::id()), tempfile::tempdir().unwrap());
         let mut sites = Sites { prefix, agents: Vec::new(), links: Vec::new(), dir };
         let bridge = sites.space(0);
-        let works = ip(&format!("netns add {bridge}"))
-            && ip(&format!("-n {bridge} link add name bridge up type bridge"))
-            && (1..=3).all(|site| sites.link(site));
-        if !works {
-            skipped("tap-devices", "network namespaces with tap devices are not allowed");
-        }
-        works.then_some(sites)
+        ip(&format!("netns add {bridge}")).succeeds();
+        ip(&format!("-n {bridge} link add name bridge up type bridge")).succeeds();
+        Command::new("mkfifo").arg(sites.dir.path().join("idle")).succeeds();
+        (1..=3).for_each(|site| sites.link(site));
+        sites
     }
 
     fn space(&self, site: usize) -> String {
         format!("{}-{site}", self.prefix)
     }
 
-    fn on(&self, site: usize, program: &str) -> Command {
-        let mut command = Command::new("ip");
-        command.args(["netns", "exec", &self.space(site), program]);
-        command
+    fn host(&self, site: usize, host: u8) -> Host {
+        Host::new(Ipv4Addr::new(127, 0, 0, host), &["ip", "netns", "exec", &self.space(site)])
     }
 
-    fn link(&mut self, site: usize) -> bool {
+    fn link(&mut self, site: usize) {
         let (bridge, space) = (self.space(0), self.space(site));
         let mut steps = vec![
             format!("netns add {space}"),
@@ -70,58 +66,54 @@ impl Sites {
             format!("-n {bridge} link set dev port{site} master bridge up"),
         ];
         steps.extend((1..=3).map(|host| format!("-n {space} addr add 10.78.{site}.{host}/16 dev eth0")));
-        if !steps.iter().all(|step| ip(step)) {
-            return false;
+        for step in steps {
+            ip(&step).succeeds();
         }
         // Both programs end when their standard input does.
         let (hub, idle) = (self.dir.path().join(site.to_string()), self.dir.path().join("idle"));
-        succeeds(Command::new("mkfifo").arg(&idle));
+
         let start = |site, line: String| {
-            Process::spawn(self.on(site, "sh").args(["-c", &format!("exec {line} <>{}", idle.display())]))
+            shell(&format!("exec {line} <>{}", idle.display())).on(&self.host(site, 1)).spawn()
         };
         let switch = start(site, format!("vde_switch --hub --tap eth0 --sock {}", hub.display()));
-        wait_until("the hub", || if hub.join("ctl").exists() { Ok(()) } else { Err(switch.printed()) });
+        poll_within(LONG_TIMEOUT, || if hub.join("ctl").exists() { Ok(()) } else { Err(switch.printed()) });
         let filter = start(0, format!("wirefilter -v {}:tap://port{site} -d {DELAY_MS}", hub.display()));
         self.links.extend([switch, filter]);
-        true
     }
 
-    fn start_agent(&self, site: usize, host: usize) -> Process {
-        let mut flags = format!(
-            "agent -node=n{host} -datacenter=dc{site} -bind=127.0.0.{host} -rpc-addr=127.0.0.{host}:7373 \
-             -http-addr=127.0.0.{host} -retry-join=127.0.0.1 -retry-join=127.0.0.4"
-        );
+    fn start_agent(&self, site: usize, host: u8) -> Agent {
+        let mut flags = format!("-datacenter=dc{site} -retry-join=127.0.0.1 -retry-join=127.0.0.4");
         if host <= 3 {
             flags += &format!(
                 " -wan-bind=10.78.{site}.{host} -wan-encrypt=MDEyMzQ1Njc4OWFiY2RlZg== -wan-join=10.78.1.1"
             );
         }
-        let agent = Process::spawn(self.on(site, PROGRAM).args(flags.split(' ')).stderr(Stdio::null()));
-        agent.wait_for("Log data will now stream", 1);
-        agent
+        Agent::named(&format!("n{host}")).on(self.host(site, host)).without("-profile").flags(&flags).start()
     }
 
     fn set_link(&self, site: usize, is_up: bool) {
         let master = if is_up { "master bridge" } else { "nomaster" };
-        assert!(ip(&format!("-n {} link set dev port{site} {master}", self.space(0))));
+        ip(&format!("-n {} link set dev port{site} {master}", self.space(0))).succeeds();
     }
 
     /// A request to the agent that is no gateway: the response with its head, and the time that it took.
     fn curl(&self, site: usize, path: &str, options: &[&str]) -> (String, Duration) {
         let url = format!("http://127.0.0.4:8500{path}");
-        let fixed = ["--noproxy", "*", "-si", "-w", "\n%{time_total}", &url];
-        let printed =
-            String::from_utf8(self.on(site, "curl").args(fixed).args(options).output().unwrap().stdout);
-        let printed = printed.unwrap();
+        let curl = Command::new("curl").args(["-si", "-w", "\n%{time_total}", &url]).args(options);
+        let printed = curl.on(&self.host(site, 4)).timeout(LONG_TIMEOUT).run().stdout;
         let (response, seconds) = printed.rsplit_once('\n').unwrap();
-        (response.to_lowercase(), Duration::from_secs_f64(seconds.replace(',', ".").parse().unwrap()))
+        (response.to_lowercase(), Duration::from_secs_f64(seconds.parse().unwrap()))
     }
 
     fn wait_for(&self, path: &str, text: &str) -> Duration {
         let start = Instant::now();
-        wait_until(&format!("{text} at {path}"), || {
+        poll_within(LONG_TIMEOUT, || {
             let (response, _) = self.curl(1, path, &[]);
-            if response.contains(text) { Ok(start.elapsed()) } else { Err(response) }
+            if response.contains(text) {
+                Ok(start.elapsed())
+            } else {
+                Err(format!("no {text:?} at {path}: {response}"))
+            }
         })
     }
 
@@ -132,15 +124,11 @@ impl Sites {
 
     /// Waits until the agent that is no gateway reaches both other datacenters through all three of its gateways.
     fn wait_for_all_gateways(&self) {
-        wait_until("all gateways", || {
-            let run = |host, words: &str| {
-                let rpc = format!("-rpc-addr=127.0.0.{host}:7373");
-                String::from_utf8(
-                    self.on(1, PROGRAM).args(words.split(' ')).arg(rpc).output().unwrap().stdout,
-                )
-                .unwrap()
-            };
-            let seen = [1, 2, 3, 4].map(|host| run(host, "datacenters")).concat();
+        poll_within(LONG_TIMEOUT, || {
+            let lists = self.agents[0]
+                .iter()
+                .map(|agent| agent.command("datacenters").timeout(LONG_TIMEOUT).run().stdout);
+            let seen: String = lists.collect();
             let is_complete = seen.matches("n1,n2,n3").count() == 6 && seen.matches(",n2.dc").count() == 6;
             if is_complete && seen.matches(",n3.dc").count() == 6 { Ok(()) } else { Err(seen) }
         });
@@ -157,8 +145,8 @@ impl Sites {
     }
 }
 
-fn ip(words: &str) -> bool {
-    succeeds(Command::new("ip").args(words.split(' ')))
+fn ip(line: &str) -> Command {
+    Command::new("ip").line(line)
 }
 
 impl Drop for Sites {
@@ -166,14 +154,15 @@ impl Drop for Sites {
         self.agents.clear();
         self.links.clear();
         for site in 0..=3 {
-            ip(&format!("netns delete {}", self.space(site)));
+            ip(&format!("netns delete {}", self.space(site))).run();
         }
     }
 }
 
 #[test]
 fn answers_cross_slow_links_and_outlast_cuts_and_lost_gateways() {
-    let Some(mut sites) = Sites::build() else { return };
+    needs!(IP, CURL, VDE, TAP_DEVICES);
+    let mut sites = Sites::build();
     let flaps: Option<u64> = std::env::var("TIDINGS_WAN_FLAPS").ok().map(|count| count.parse().unwrap());
     let report = |what: &str, time: Duration, limit: Duration| {
         println!("{what}: {} ms, at most {}", time.as_millis(), limit.as_millis());

@@ -2,24 +2,24 @@
 
 use serde_json::Value;
 
-use crate::serf::harness::{Peer, Serf, Tidings, all_alive, serf_is_here, wait_until};
+use crate::kit::needs;
+use crate::kit::wait::poll_within;
+use crate::serf::harness::{LONG_TIMEOUT, Peer, Serf, Tidings, all_alive};
 
 #[test]
 fn serf_s_agents_are_tried_without_a_word_and_named_when_they_hang() {
-    if !serf_is_here() {
-        return;
-    }
+    needs!(SERF);
     let agents = [(Tidings, "t1"), (Serf, "s1"), (Tidings, "t2"), (Serf, "s2")]
-        .map(|(program, name)| Peer::start(program, name, &["-profile=lan", "-log-level=debug"]));
+        .map(|(program, name)| Peer::start(program.agent(name).flags("-profile=lan -log-level=debug")));
     for agent in &agents[1..] {
         agent.join(&agents[0]);
     }
     all_alive(&agents.each_ref());
     let examine = || {
-        let outcome = agents[0].run_command(Tidings, &["doctor", "-format=json"]);
+        let outcome = agents[0].command("doctor -format=json").run();
         serde_json::from_str::<Value>(&outcome.stdout).map_err(|error| format!("{error}: {outcome:?}"))
     };
-    wait_until("all to be tried", || match examine()? {
+    poll_within(LONG_TIMEOUT, || match examine()? {
         printed if printed["mute"] == serde_json::json!(["s1", "s2"]) && printed["witnesses"] == 2 => Ok(()),
         printed => Err(printed.to_string()),
     });
@@ -28,7 +28,7 @@ fn serf_s_agents_are_tried_without_a_word_and_named_when_they_hang() {
         assert!(!printed.contains("[WARN]") && !printed.contains("[ERR]"), "{printed}");
     }
     agents[3].signal("STOP");
-    wait_until("the one that hangs to be named", || {
+    poll_within(LONG_TIMEOUT, || {
         let printed = examine()?;
         let first = &printed["findings"][0];
         let found = first["trouble"] == "hangs" && first["members"] == serde_json::json!(["s2"]);

@@ -5,9 +5,10 @@ use std::net::{SocketAddr, TcpStream, UdpSocket};
 use std::time::Duration;
 
 use tidings_core::wire::msgpack::{Dialect, Writer};
-use tidings_test_support::loopback::own_addr;
 
-use crate::serf::harness::{Peer, Tidings, all_alive, wait_until};
+use crate::kit::own_addr;
+use crate::kit::wait::poll_within;
+use crate::serf::harness::{LONG_TIMEOUT, Peer, Tidings, all_alive};
 
 /// The most an agent under attack may ever hold, in KiB.
 const MEMORY_MAX: u64 = 100 << 10;
@@ -79,8 +80,8 @@ pub(crate) struct Target {
 
 impl Target {
     pub(crate) fn start(flags: &[&str]) -> Target {
-        let victim = Peer::start(Tidings, "victim", flags);
-        let witness = Peer::start(Tidings, "witness", flags);
+        let victim = Peer::start(Tidings.agent("victim").args(flags));
+        let witness = Peer::start(Tidings.agent("witness").args(flags));
         witness.join(&victim);
         all_alive(&[&victim, &witness]);
         let socket = UdpSocket::bind((own_addr().ip(), 0)).unwrap();
@@ -89,13 +90,13 @@ impl Target {
 
     /// Sends a datagram, slowly enough for all to arrive.
     pub(crate) fn datagram(&self, bytes: &[u8]) {
-        self.socket.send_to(bytes, self.victim.gossip).unwrap();
+        self.socket.send_to(bytes, self.victim.gossip()).unwrap();
         std::thread::sleep(Duration::from_micros(50));
     }
 
     /// Opens a stream to the gossip and sends this; what does not fit is not missed.
     pub(crate) fn stream(&self, bytes: &[u8]) -> TcpStream {
-        send(self.victim.gossip, bytes)
+        send(self.victim.gossip(), bytes)
     }
 
     /// Still a cluster, its size as bounded as ever, no member declared failed; and what was refused was counted and
@@ -104,7 +105,7 @@ impl Target {
     pub(crate) fn has_survived(&self, refused: bool) {
         let both = [&self.victim, &self.witness];
         for agent in both {
-            wait_until("the cluster to be whole", || {
+            poll_within(LONG_TIMEOUT, || {
                 let seen = agent.statuses();
                 let alive = |name: &str| seen.get(name).is_some_and(|status| status == "alive");
                 if alive("victim") && alive("witness") { Ok(()) } else { Err(format!("{seen:?}")) }
@@ -119,7 +120,7 @@ impl Target {
             let peak = agent.memory_peak();
             assert!(peak < MEMORY_MAX, "{} needed {peak} KiB", agent.name);
         }
-        self.victim.stdout_of(Tidings, &["event", "-coalesce=false", "still-here"]);
+        self.victim.command("event -coalesce=false still-here").succeeds();
         self.witness.wait_for("user-event: still-here", 1);
         if refused {
             self.victim.wait_for("Refused input", 1);

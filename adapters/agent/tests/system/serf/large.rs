@@ -5,7 +5,9 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::serf::harness::{Peer, Program, Serf, Tidings, all_alive, serf_is_here, wait_until};
+use crate::kit::needs;
+use crate::kit::wait::poll_within;
+use crate::serf::harness::{LONG_TIMEOUT, Peer, Program, Serf, Tidings, all_alive};
 
 const SIZE: usize = 60_000;
 
@@ -16,7 +18,7 @@ const FILL: &str = "-event-handler=query:fill=head -c 60000 /dev/zero | tr '\\0'
 /// One agent of Serf, and two of ours.
 fn three(flags: &[&str]) -> [Peer; 3] {
     let all = [("s1", Serf), ("t1", Tidings), ("t2", Tidings)];
-    let all = all.map(|(name, program)| Peer::start(program, name, flags));
+    let all = all.map(|(name, program)| Peer::start(program.agent(name).args(flags)));
     all[1].join(&all[0]);
     all[2].join(&all[0]);
     all_alive(&all.each_ref());
@@ -25,10 +27,8 @@ fn three(flags: &[&str]) -> [Peer; 3] {
 
 /// The responses to a query, by name, and the command's stderr.
 fn answers(agent: &Peer, program: Program, words: &[&str]) -> (BTreeMap<String, String>, String) {
-    let words = [&["query", "-format=json", "-timeout=10s"], words].concat();
-    let outcome = agent.run_command(program, &words);
-    assert_eq!(outcome.status, Some(0), "{outcome:?}");
-    let json: Value = serde_json::from_str(&outcome.stdout).unwrap();
+    let outcome = agent.command_of(program, "query -format=json -timeout=10s").args(words).succeeds();
+    let json = outcome.json();
     let responses = json["Responses"].as_object().unwrap().iter();
     let text = |value: &Value| value.as_str().unwrap().trim().to_owned();
     (responses.map(|(from, answer)| (from.clone(), text(answer))).collect(), outcome.stderr)
@@ -36,24 +36,22 @@ fn answers(agent: &Peer, program: Program, words: &[&str]) -> (BTreeMap<String, 
 
 #[test]
 fn large_events_and_queries_reach_agents_of_both_kinds() {
-    if !serf_is_here() {
-        return;
-    }
+    needs!(SERF);
     let dir = tempfile::tempdir().unwrap();
     let received = dir.path().join("heard");
     let handler =
         format!("-event-handler=user:deploy=echo \"$SERF_SELF_NAME $(wc -c)\" >> {}", received.display());
     let all = three(&[&handler, MEASURE]);
     let large = "x".repeat(SIZE);
-    all[1].stdout_of(Tidings, &["event", "-coalesce=false", "deploy", &large]);
-    wait_until("all to hear the event once", || {
+    all[1].command("event -coalesce=false deploy").arg(&large).succeeds();
+    poll_within(LONG_TIMEOUT, || {
         let text = fs::read_to_string(&received).unwrap_or_default();
         let mut lines: Vec<&str> = text.lines().collect();
         lines.sort_unstable();
         // A newline stands behind the payload.
         if lines == ["s1 60001", "t1 60001", "t2 60001"] { Ok(()) } else { Err(text) }
     });
-    wait_until("all to be asked", || {
+    poll_within(LONG_TIMEOUT, || {
         let (answers, _) = answers(&all[1], Tidings, &["measure", &large]);
         let expected = ["s1", "t1", "t2"].map(|name| (name.to_owned(), "60001".to_owned()));
         if answers == BTreeMap::from(expected) { Ok(()) } else { Err(format!("{answers:?}")) }
@@ -62,12 +60,10 @@ fn large_events_and_queries_reach_agents_of_both_kinds() {
 
 #[test]
 fn large_answers_of_ours_reach_any_originator() {
-    if !serf_is_here() {
-        return;
-    }
+    needs!(SERF);
     let all = three(&[FILL]);
     for (agent, program) in [(&all[1], Tidings), (&all[0], Serf)] {
-        wait_until("both answers", || {
+        poll_within(LONG_TIMEOUT, || {
             let (answers, printed) = answers(agent, program, &["fill"]);
             let sizes: Vec<(&str, usize)> =
                 answers.iter().map(|(from, answer)| (from.as_str(), answer.len())).collect();

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::fs;
 
-use serde_json::Value;
-
-use crate::serf::harness::{BOTH, Peer, Serf, Tidings, serf_is_here, wait_until};
+use crate::kit::needs;
+use crate::kit::wait::poll_within;
+use crate::serf::harness::{BOTH, LONG_TIMEOUT, Peer, Program, Serf, Tidings};
 use crate::serf::join::four;
 
 const GREET: &str =
@@ -13,30 +13,31 @@ const GREET: &str =
 
 #[test]
 fn events_of_any_member_reach_all_once() {
-    if !serf_is_here() {
-        return;
-    }
+    needs!(SERF);
     let dir = tempfile::tempdir().unwrap();
     let received = dir.path().join("heard");
     let handler = format!(
         "-event-handler=user:deploy=echo \"$SERF_SELF_NAME: $SERF_EVENT $SERF_USER_EVENT $(cat)\" >> {}",
         received.display()
     );
-    let all = four(Peer::start, &[&handler]);
+    let all = four(|agent| agent.arg(&handler));
     let mut expected = Vec::new();
     for (index, agent) in all.iter().enumerate() {
         let program = BOTH[index / 2];
-        agent.stdout_of(program, &["event", "-coalesce=false", "deploy", &format!("by {}", agent.name)]);
+        agent
+            .command_of(program, "event -coalesce=false deploy")
+            .arg(format!("by {}", agent.name))
+            .succeeds();
         expected.extend(all.each_ref().map(|other| format!("{}: user deploy by {}", other.name, agent.name)));
     }
     expected.sort();
-    wait_until("all to hear all events once", || {
+    poll_within(LONG_TIMEOUT, || {
         let text = fs::read_to_string(&received).unwrap_or_default();
         let mut lines: Vec<&str> = text.lines().collect();
         lines.sort_unstable();
         if lines == expected { Ok(()) } else { Err(text) }
     });
-    let printed = all[1].stdout_of(Serf, &["event", "-coalesce=false", "nobody-listens"]);
+    let printed = all[1].command_of(Serf, "event -coalesce=false nobody-listens").succeeds().stdout;
     assert_eq!(printed, "Event 'nobody-listens' dispatched! Coalescing enabled: false\n");
     for agent in &all {
         agent.wait_for("user-event: nobody-listens", 1);
@@ -44,16 +45,10 @@ fn events_of_any_member_reach_all_once() {
 }
 
 /// The members' acks and responses in one query by each program to each agent.
-fn answers(
-    agent: &Peer,
-    program: crate::serf::harness::Program,
-    flags: &[&str],
-    seconds: u32,
-) -> (BTreeSet<String>, Vec<String>) {
-    let timeout = format!("-timeout={seconds}s");
-    let words = [&["query", "-format=json", &timeout], flags, &["greet", "you"]].concat();
-    let printed = agent.stdout_of(program, &words);
-    let json: Value = serde_json::from_str(&printed).unwrap();
+fn answers(agent: &Peer, program: Program, flags: &[&str], seconds: u32) -> (BTreeSet<String>, Vec<String>) {
+    let query = agent.command_of(program, &format!("query -format=json -timeout={seconds}s"));
+    let printed = query.args(flags).line("greet you").succeeds();
+    let json = printed.json();
     let acks: Vec<String> =
         json["Acks"].as_array().into_iter().flatten().map(|ack| ack.as_str().unwrap().to_owned()).collect();
     let names: BTreeSet<String> = acks.iter().cloned().collect();
@@ -69,10 +64,8 @@ fn answers(
 
 #[test]
 fn queries_of_any_member_are_answered_by_their_targets() {
-    if !serf_is_here() {
-        return;
-    }
-    let all = four(Peer::start, &[GREET]);
+    needs!(SERF);
+    let all = four(|agent| agent.arg(GREET));
     /// Flags, and the members that acknowledge and respond.
     type Case = (&'static [&'static str], &'static [&'static str]);
     let cases: [Case; 5] = [
@@ -87,7 +80,7 @@ fn queries_of_any_member_are_answered_by_their_targets() {
         for (agent, program) in [(&all[index % 2], Tidings), (&all[(index + 1) % 2], Serf)] {
             // Gossip may miss a target now and then, but never reaches a member outside the filter.
             let mut seconds = 1;
-            wait_until("all answers", || {
+            poll_within(LONG_TIMEOUT, || {
                 let (acks, responses) = answers(agent, program, flags, seconds);
                 // And a busy machine may need longer.
                 seconds = (2 * seconds).min(16);

@@ -1,7 +1,4 @@
 //! The agent as a process among processes: clusters shared with Serf's agent, and abuse.
-//!
-//! Tests that need Serf are skipped with a message when there is no `serf` to run, unless the variable `CI` is set: then
-//! they fail.
 
 mod accidents;
 mod addresses;

@@ -1,46 +1,58 @@
 //! `doctor` on a network that is broken on purpose. Each host is a network namespace of its own, all on one bridge in
 //! another; rules of nftables drop packets there.
 
-use std::process::{Command, Stdio};
+use std::net::Ipv4Addr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use serde_json::Value;
-use tidings_test_support::process::Process;
-use tidings_test_support::skip::{is_here, skipped};
 
-use crate::serf::harness::wait_until;
+use crate::kit::needs::Need;
+use crate::kit::wait::poll_within;
+use crate::kit::{Agent, AgentBuilder, Command, Host, needs, shell, tidings};
+use crate::serf::harness::LONG_TIMEOUT;
 
 const HOSTS: [&str; 4] = ["a", "b", "c", "d"];
 /// The host that is queried. Firewall rules are set on the others.
 const QUERIED: &str = "c";
 
-/// Namespaces that end with this, and all that runs in them.
+/// What [`Network::build`] needs besides `ip` and `nft`.
+pub(crate) const NETWORKS: Need =
+    Need::Capability("namespaces", "network namespaces with nftables are not allowed", || {
+        works_in_named_network(
+            "ip link add name bridge type bridge && ip link add type veth && nft flush ruleset",
+        )
+    });
+
+/// Defines the commands of a [script](Network::shell).
+const PRELUDE: &str = r#"
+    set -e
+    tidings() { "$TIDINGS" "$@"; }
+    curl() { command curl -sSf -m 2 "$@"; }
+    dig() { command dig +short +time=1 +tries=1 -p 8600 "$@"; }
+"#;
+
+/// Whether a script succeeds in a temporary network namespace that `ip netns` has created.
+pub(crate) fn works_in_named_network(script: &str) -> bool {
+    let probe = r#"mount -t tmpfs none /run && ip netns add probe && ip netns exec probe sh -c "$1""#;
+    shell(probe).arg(script).under(["unshare", "--mount"]).works()
+}
+
+/// Namespaces that are deleted when this is dropped.
 pub(crate) struct Network {
     /// What their names begin with.
     prefix: String,
-    agents: Vec<Process>,
 }
 
-fn ip_of(host: &str) -> String {
+fn ip_of(host: &str) -> Ipv4Addr {
     let place = HOSTS.iter().position(|known| *known == host).expect("a host");
-    format!("10.77.0.{}", place + 1)
-}
-
-/// Whether a command succeeds; its output is dropped.
-pub(crate) fn succeeds(command: &mut Command) -> bool {
-    let quiet = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-    quiet.status().is_ok_and(|status| status.success())
+    Ipv4Addr::new(10, 77, 0, place as u8 + 1)
 }
 
 impl Network {
-    /// `None`: this machine does not allow it.
-    pub(crate) fn build(test: &str) -> Option<Network> {
-        if !is_here("ip", "-Version", "iproute2") || !is_here("nft", "--version", "nftables") {
-            return None;
-        }
+    pub(crate) fn build(test: &str) -> Network {
         static BUILT: AtomicUsize = AtomicUsize::new(0);
         let prefix = format!("{test}{}-{}", std::process::id(), BUILT.fetch_add(1, Ordering::Relaxed));
-        let network = Network { prefix, agents: Vec::new() };
+        let network = Network { prefix };
         let bridge = network.space("bridge");
         let mut steps = vec![
             format!("netns add {bridge}"),
@@ -58,41 +70,65 @@ impl Network {
                 format!("-n {space} link set dev lo up"),
             ]);
         }
-        let works = steps.iter().all(|step| succeeds(Command::new("ip").args(step.split(' '))));
-        let works = works && HOSTS.iter().all(|host| network.forget_rules(host));
-        if !works {
-            skipped("namespaces", "network namespaces with nftables are not allowed");
+        for step in steps {
+            Command::new("ip").line(&step).succeeds();
         }
-        works.then_some(network)
+        network
     }
 
     fn space(&self, host: &str) -> String {
         format!("{}-{host}", self.prefix)
     }
 
-    /// A command as it runs on a host.
-    pub(crate) fn on(&self, host: &str, program: &str) -> Command {
-        let mut command = Command::new("ip");
-        command.args(["netns", "exec", &self.space(host), program]).env("TZ", "UTC");
-        command
+    fn host(&self, host: &str) -> Host {
+        Host::new(ip_of(host), &["ip", "netns", "exec", &self.space(host)])
     }
 
-    fn start_agents(&mut self) {
-        for host in HOSTS {
-            let (node, bind) = (format!("-node={host}"), format!("-bind={}:7946", ip_of(host)));
-            let mut command = self.on(host, env!("CARGO_BIN_EXE_tidings"));
-            let agent = Process::spawn(command.args(["agent", &node, &bind]).stderr(Stdio::null()));
-            agent.wait_for("Log data will now stream", 1);
-            self.agents.push(agent);
-        }
-        let others: Vec<String> = HOSTS.iter().map(|host| ip_of(host)).collect();
-        let mut join = self.on(QUERIED, env!("CARGO_BIN_EXE_tidings"));
-        assert!(succeeds(join.arg("join").args(others)));
+    /// An agent that has the name of its host, and the program's own defaults for everything else.
+    pub(crate) fn agent(&self, host: &str) -> AgentBuilder {
+        Agent::named(host)
+            .on(self.host(host))
+            .without("-profile -bind -rpc-addr -http-addr")
+            .separate_stderr()
     }
 
-    /// Removes all rules of a host.
-    fn forget_rules(&self, host: &str) -> bool {
-        succeeds(self.on(host, "nft").args(["flush", "ruleset"]))
+    /// A `tidings` command that talks to the default address on a host.
+    fn command(&self, host: &str, line: &str) -> Command {
+        tidings(line).on(&self.host(host)).timeout(LONG_TIMEOUT)
+    }
+
+    /// A shell script on a host, with stderr merged into stdout. `tidings` is the program under test.
+    pub(crate) fn shell(&self, host: &str, script: &str) -> Command {
+        shell(&format!("{PRELUDE}{script}")).merged().on(&self.host(host)).timeout(LONG_TIMEOUT)
+    }
+
+    /// Repeats a script until it succeeds, and prints `expected`.
+    #[track_caller]
+    pub(crate) fn wait_for_output(&self, host: &str, script: &str, expected: &str) {
+        poll_within(LONG_TIMEOUT, || match self.shell(host, script).run() {
+            output if output.is_success() && output.stdout.contains(expected) => Ok(()),
+            output => Err(format!("no {expected:?} in:\n{output}")),
+        });
+    }
+
+    /// Waits until host `a` lists a member at this address as alive.
+    #[track_caller]
+    pub(crate) fn wait_until_alive_at(&self, addr: &str) {
+        self.wait_for_output("a", "tidings members -status=alive", addr);
+    }
+
+    /// Runs `ip addr CHANGE dev eth0`.
+    #[track_caller]
+    pub(crate) fn ip_addr(&self, host: &str, change: &str) {
+        self.shell(host, &format!("ip addr {change} dev eth0")).succeeds();
+    }
+
+    /// Gives a host an interface that leads to no other host.
+    #[track_caller]
+    pub(crate) fn add_interface(&self, host: &str, name: &str, address: &str) {
+        let add = format!("ip link add {name} up type veth peer name peer; ip link set peer up");
+        self.shell(host, &format!("{add}; ip addr add {address} dev {name}")).succeeds();
+        self.wait_for_output(host, &format!("ip link show {name}"), "state UP");
     }
 
     /// Adds a rule for what a host gets (`input`) or sends (`output`).
@@ -100,15 +136,14 @@ impl Network {
         let chain = format!("add chain inet broken {hook} {{ type filter hook {hook} priority 0; }}");
         let rule = format!("add rule inet broken {hook} {rule}");
         let ruleset = format!("add table inet broken; {chain}; {rule}");
-        assert!(succeeds(self.on(host, "nft").arg(ruleset)), "nft refuses {rule:?}");
+        Command::new("nft").arg(ruleset).on(&self.host(host)).succeeds();
     }
 
     /// The findings by member, without those that a busy machine causes.
     fn findings(&self, queried: &str) -> Result<Vec<String>, String> {
-        let mut command = self.on(queried, env!("CARGO_BIN_EXE_tidings"));
-        let output = command.args(["doctor", "-format=json"]).output().unwrap();
+        let output = self.command(queried, "doctor -format=json").run();
         let printed: Value =
-            serde_json::from_slice(&output.stdout).map_err(|error| format!("{error}: {output:?}"))?;
+            serde_json::from_str(&output.stdout).map_err(|error| format!("{error}: {output:?}"))?;
         let findings = printed["findings"].as_array().ok_or("no findings")?;
         let present = findings.iter().filter(|it| it["past"] == false && it["trouble"] != "slow");
         let reported = present.map(|it| {
@@ -121,18 +156,17 @@ impl Network {
 
     #[track_caller]
     pub(crate) fn wait_for_findings(&self, queried: &str, why: &str, expected: &[&str]) {
-        wait_until(&format!("{why}: {expected:?}"), || match self.findings(queried) {
+        poll_within(LONG_TIMEOUT, || match self.findings(queried) {
             Ok(found) if found == expected => Ok(()),
-            seen => Err(format!("{seen:?}")),
+            seen => Err(format!("{why}: {seen:?}, not {expected:?}")),
         });
     }
 }
 
 impl Drop for Network {
     fn drop(&mut self) {
-        self.agents.clear();
         for host in HOSTS.iter().chain(&["bridge"]) {
-            succeeds(Command::new("ip").args(["netns", "delete", &self.space(host)]));
+            Command::new("ip").line("netns delete").arg(self.space(host)).run();
         }
     }
 }
@@ -142,8 +176,10 @@ type Rules<'a> = &'a [(&'a str, &'a str, &'a str)];
 
 #[test]
 fn the_doctor_names_the_host_at_which_packets_are_dropped() {
-    let Some(mut network) = Network::build("doctor") else { return };
-    network.start_agents();
+    needs!(IP, NFT, NETWORKS);
+    let network = Network::build("doctor");
+    let _agents = HOSTS.map(|host| network.agent(host).arg(format!("-bind={}:7946", ip_of(host))).start());
+    network.command(QUERIED, "join").args(HOSTS.map(|host| ip_of(host).to_string())).succeeds();
     network.wait_for_findings(QUERIED, "in peace", &[]);
     let (a, c, d) = (ip_of("a"), ip_of("c"), ip_of("d"));
     let other_side = format!("ip saddr {{ {c}, {d} }} drop");
@@ -164,15 +200,12 @@ fn the_doctor_names_the_host_at_which_packets_are_dropped() {
         network.wait_for_findings(QUERIED, &format!("{rules:?}"), &[found]);
         if found == "tcp b" {
             // A query goes by UDP, and reaches all.
-            let reached =
-                network.on(QUERIED, env!("CARGO_BIN_EXE_tidings")).arg("reachability").output().unwrap();
-            let (printed, why) =
-                (String::from_utf8_lossy(&reached.stdout), String::from_utf8_lossy(&reached.stderr));
-            assert!(printed.ends_with("Successfully contacted all live nodes\n"), "{printed}");
-            assert!(reached.status.code() == Some(1) && why.starts_with("Warning: b: "), "{reached:?}");
+            let reached = network.command(QUERIED, "reachability").fails_with(1);
+            assert!(reached.stdout.ends_with("Successfully contacted all live nodes\n"), "{reached}");
+            assert!(reached.stderr.starts_with("Warning: b: "), "{reached}");
         }
         for (host, ..) in rules {
-            assert!(network.forget_rules(host));
+            network.shell(host, "nft flush ruleset").succeeds();
         }
         network.wait_for_findings(QUERIED, "in peace again", &[]);
     }

@@ -3,7 +3,8 @@
 use std::thread::sleep;
 use std::time::Duration;
 
-use crate::serf::harness::{Peer, Serf, Tidings, all_alive, serf_is_here};
+use crate::kit::needs;
+use crate::serf::harness::{Peer, Serf, Tidings, all_alive};
 
 /// Long enough for some ten probes of each member by each other.
 const WHILE: Duration = Duration::from_secs(28);
@@ -15,12 +16,9 @@ const COMPLAINTS: [&str; 7] =
 
 #[test]
 fn our_agents_live_among_serf_s_without_being_suspected() {
-    if !serf_is_here() {
-        return;
-    }
-    let flags = ["-profile=lan", "-log-level=debug"];
+    needs!(SERF);
     let agents = [(Serf, "s1"), (Tidings, "t1"), (Serf, "s2"), (Tidings, "t2")]
-        .map(|(program, name)| Peer::start(program, name, &flags));
+        .map(|(program, name)| Peer::start(program.agent(name).flags("-profile=lan -log-level=debug")));
     for agent in &agents[1..] {
         agent.join(&agents[0]);
     }
@@ -29,9 +27,9 @@ fn our_agents_live_among_serf_s_without_being_suspected() {
         all_alive(&agents.each_ref());
         sleep(WHILE);
         all_alive(&agents.each_ref());
-        let printed = agents.each_ref().map(Peer::printed);
+        let printed = agents.each_ref().map(|agent| agent.printed());
         let complaint = agents.iter().zip(&printed).zip(received).find_map(|((agent, printed), received)| {
-            let new_lines = Some(&printed[received..]).filter(|_| agent.program == Serf)?;
+            let new_lines = Some(&printed[received..]).filter(|_| agent.program() == Serf)?;
             let wrong = COMPLAINTS.iter().find(|wrong| new_lines.contains(**wrong))?;
             Some(format!("{wrong:?} in what {} said:\n{new_lines}", agent.name))
         });

@@ -8,10 +8,11 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use serde_json::Value;
-use tidings_test_support::loopback::{many_ips_or_skip, own_ip};
+use serde_json::{Value, json};
 
-use crate::serf::harness::{Peer, Tidings, all_alive, all_see, wait_until};
+use crate::kit::needs;
+use crate::kit::wait::poll_within;
+use crate::serf::harness::{LONG_TIMEOUT, Peer, Tidings, all_alive, all_see};
 
 const NOT_REPLAYED: [(&str, &str); 13] = [
     ("agent-syslog-no-daemon", "Serf exits, we retry: containers.rs starts the daemon late"),
@@ -49,7 +50,7 @@ pub(crate) fn normal(text: &str, addresses: &[(&Peer, &str)]) -> Vec<String> {
     for (agent, there) in addresses {
         // As whole addresses: ours may begin like each other.
         for end in [":", "\n", " ", "'"] {
-            text = text.replace(&format!("{}{end}", agent.gossip.ip()), &format!("{there}{end}"));
+            text = text.replace(&format!("{}{end}", agent.gossip().ip()), &format!("{there}{end}"));
         }
     }
     let timeless = |line: &str| match line.strip_prefix("    20") {
@@ -73,20 +74,17 @@ pub(crate) fn normal(text: &str, addresses: &[(&Peer, &str)]) -> Vec<String> {
 
 #[test]
 fn a_name_conflict_is_reported_as_recorded() {
-    if !many_ips_or_skip() {
-        return;
-    }
-    let dup = Peer::start(Tidings, "dup", &[]);
-    let others = ["one", "two"].map(|name| Peer::start(Tidings, name, &[]));
+    needs!(MANY_IPS);
+    let dup = Peer::start(Tidings.agent("dup"));
+    let others = ["one", "two"].map(|name| Peer::start(Tidings.agent(name)));
     for other in &others {
         other.join(&dup);
     }
     all_alive(&[&dup, &others[0], &others[1]]);
-    let join = format!("-join={}", others[0].gossip);
-    let mut second = Peer::start(Tidings, "dup", &[&join]);
-    let (status, printed) = second.end();
+    let join = format!("-join={}", others[0].gossip());
+    let mut second = Peer::start(Tidings.agent("dup").arg(join));
     // Serf exits with 0, which supervisors take for a clean exit.
-    assert_eq!(status, Some(1), "{printed}");
+    let printed = second.end().fails_with(1).stdout;
     let at = [
         (&dup, "127.0.0.26"),
         (&others[0], "127.0.0.27"),
@@ -104,43 +102,27 @@ fn a_name_conflict_is_reported_as_recorded() {
 
 #[test]
 fn a_join_without_the_key_fails_as_recorded() {
-    if !many_ips_or_skip() {
-        return;
-    }
-    let locked = Peer::start(Tidings, "enc1", &["-encrypt=T0xET0xET0xET0xET0xEIQ=="]);
-    let ip = own_ip();
-    let words = [
-        "agent",
-        "-node=plain",
-        "-profile=local",
-        &format!("-bind={ip}"),
-        &format!("-rpc-addr={ip}:7373"),
-        &format!("-join={}", locked.gossip),
-    ];
-    let outcome = Tidings.run(&words);
-    assert_eq!(outcome.status, Some(1), "{outcome:?}");
-    let printed = outcome.stdout.replace(&locked.gossip.to_string(), "127.0.0.18:7946");
-    let printed = printed.replace(&ip.to_string(), "127.0.0.20");
+    needs!(MANY_IPS);
+    let locked = Peer::start(Tidings.agent("enc1").flags("-encrypt=T0xET0xET0xET0xET0xEIQ=="));
+    let plain = Tidings.agent("plain").arg(format!("-join={}", locked.gossip())).separate_stderr().build();
+    let outcome = plain.command.clone().timeout(LONG_TIMEOUT).fails_with(1);
+    let printed = outcome.stdout.replace(&locked.gossip().to_string(), "127.0.0.18:7946");
+    let printed = printed.replace(&plain.host.ip.to_string(), "127.0.0.20");
     assert_eq!(normal(&printed, &[]), normal(&recorded("agent-join-encrypted-without-key"), &[]));
 }
 
 #[test]
 fn changes_of_keys_are_reported_as_recorded() {
-    if !many_ips_or_skip() {
-        return;
-    }
+    needs!(MANY_IPS);
     const KEYS: [&str; 3] = [
         "QUFBQUFBQUFBQUFBQUFBQUFBQUFBQUFBQUFBQUFBQUE=",
         "QkJCQkJCQkJCQkJCQkJCQkJCQkJCQkJCQkJCQkJCQkI=",
         "Q0NDQ0NDQ0NDQ0NDQ0NDQw==",
     ];
-    let dir = tempfile::tempdir().unwrap();
-    let rings = ["kr1.json", "kr2.json"].map(|name| {
-        fs::write(dir.path().join(name), format!("[\"{}\"]", KEYS[0])).unwrap();
-        format!("-keyring-file={}", dir.path().join(name).display())
+    let [first, second] = [("enc1", "kr1.json"), ("enc2", "kr2.json")].map(|(name, ring)| {
+        let agent = Tidings.agent(name).file(ring, format!("[\"{}\"]", KEYS[0]));
+        Peer::start(agent.arg(format!("-keyring-file={ring}")))
     });
-    let first = Peer::start(Tidings, "enc1", &[&rings[0]]);
-    let second = Peer::start(Tidings, "enc2", &[&rings[1]]);
     second.join(&first);
     all_alive(&[&first, &second]);
     // In the order in which the recorded agent reports them.
@@ -161,12 +143,12 @@ fn changes_of_keys_are_reported_as_recorded() {
         ("install", "c2hvcnQ="),
     ] {
         let flag = if key.is_empty() { format!("-{action}") } else { format!("-{action}={key}") };
-        first.run_command(Tidings, &["keys", &flag]);
+        first.command("keys").arg(flag).run();
     }
-    let plain = Peer::start(Tidings, "plain", &[]);
-    plain.run_command(Tidings, &["join", &first.gossip.to_string()]);
+    let plain = Peer::start(Tidings.agent("plain"));
+    plain.command("join").arg(first.gossip().to_string()).run();
     first.wait_for("it is not encrypted, but encryption is configured", 1);
-    let printed = first.printed().replace(&format!("{}/", dir.path().display()), "");
+    let printed = first.printed();
     let at = [(&first, "127.0.0.18"), (&second, "127.0.0.19")];
     let (printed, expected) = (normal(&printed, &at), normal(&recorded("agent-encrypted-stdout"), &[]));
     // Of what fails the reason is the same, behind words of our own; what a plain member sends is refused as all input.
@@ -186,43 +168,34 @@ fn changes_of_keys_are_reported_as_recorded() {
 
 #[test]
 fn old_events_are_replayed_on_request_as_recorded() {
-    let dir = tempfile::tempdir().unwrap();
-    let first = Peer::start(Tidings, "first", &[]);
+    let first = Peer::start(Tidings.agent("first"));
     for payload in ["0", "1", "2"] {
-        first.stdout_of(Tidings, &["event", "-coalesce=false", "old", payload]);
+        first.command("event -coalesce=false old").arg(payload).succeeds();
     }
-    let received = |name: &str| dir.path().join(name);
-    let late = |name: &str, flags: &[&str]| {
-        let handler = format!("-event-handler=user=cat >> {}", received(name).display());
-        let join = format!("-join={}", first.gossip);
-        Peer::start(Tidings, name, &[&[handler.as_str(), &join], flags].concat())
-    };
-    let without = late("off", &[]);
-    let with = late("on", &["-replay"]);
+    let join = format!("-join={}", first.gossip());
+    let late = |name| Tidings.agent(name).args(["-event-handler=user=cat >> events", &join]);
+    let without = Peer::start(late("off"));
+    let with = Peer::start(late("on").flags("-replay"));
     all_alive(&[&first, &without, &with]);
-    wait_until("the old events", || {
-        let text = fs::read_to_string(received("on")).unwrap_or_default();
+    poll_within(LONG_TIMEOUT, || {
+        let text = with.read("events");
         if text == recorded("replay-on") { Ok(()) } else { Err(text) }
     });
     assert_eq!(recorded("replay-off"), "(no file: handler never ran)");
-    let off = fs::read_to_string(received("off"));
+    let off = fs::read_to_string(without.path("events"));
     assert!(off.is_err(), "{off:?}");
 }
 
 #[test]
 fn a_slow_script_is_reported_as_recorded() {
-    if !many_ips_or_skip() {
-        return;
-    }
-    let dir = tempfile::tempdir().unwrap();
-    let log = dir.path().join("slow.txt").display().to_string();
-    let slow = Peer::start(Tidings, "slow", &[&format!("-event-handler=user=sleep 2; date +%s >> {log}")]);
+    needs!(MANY_IPS);
+    let slow = Peer::start(Tidings.agent("slow").arg("-event-handler=user=sleep 2; date +%s >> slow.txt"));
     slow.wait_for("Received event: member-join", 1);
     for name in ["s0", "s1", "s2"] {
-        slow.stdout_of(Tidings, &["event", "-coalesce=false", name]);
+        slow.command("event -coalesce=false").arg(name).succeeds();
     }
     slow.wait_for("execution exceeding 1s", 3);
-    let printed = slow.printed().replace(&log, "slow.txt");
+    let printed = slow.printed();
     assert_eq!(
         normal(&printed, &[(&slow, "127.0.0.57")]),
         normal(&recorded("agent-slow-handler-stdout"), &[])
@@ -231,26 +204,22 @@ fn a_slow_script_is_reported_as_recorded() {
 
 #[test]
 fn members_come_and_go_and_are_forgotten_as_recorded() {
-    let dir = tempfile::tempdir().unwrap();
-    let (log, config) = (dir.path().join("reap.txt"), dir.path().join("c.json"));
-    fs::write(&config, r#"{"reconnect_timeout": "1s", "tombstone_timeout": "1s"}"#).unwrap();
-    let handler = format!(
-        "-event-handler=member-join,member-leave,member-failed,member-reap=echo \"$SERF_EVENT $(tr '\\t' ' ')\" >> {}",
-        log.display()
-    );
-    let reaper = Peer::start(Tidings, "reaper", &[&handler, &format!("-config-file={}", config.display())]);
-    let mut victim = Peer::start(Tidings, "victim", &[]);
-    let mut leaver = Peer::start(Tidings, "leaver", &[]);
+    let config = json!({"reconnect_timeout": "1s", "tombstone_timeout": "1s"});
+    let handler = "-event-handler=member-join,member-leave,member-failed,member-reap=\
+                   echo \"$SERF_EVENT $(tr '\\t' ' ')\" >> reap.txt";
+    let reaper = Peer::start(Tidings.agent("reaper").arg(handler).config(&config));
+    let mut victim = Peer::start(Tidings.agent("victim"));
+    let mut leaver = Peer::start(Tidings.agent("leaver"));
     victim.join(&reaper);
     leaver.join(&reaper);
     all_alive(&[&reaper, &victim, &leaver]);
     // A member that joins and leaves within one coalescing period is not reported.
-    wait_until("the joins to be told", || {
-        let text = fs::read_to_string(&log).unwrap_or_default();
+    poll_within(LONG_TIMEOUT, || {
+        let text = reaper.read("reap.txt");
         if text.contains("leaver") && text.contains("victim") { Ok(()) } else { Err(text) }
     });
     leaver.signal("INT");
-    assert_eq!(leaver.end().0, Some(0));
+    leaver.end().succeeds();
     victim.kill();
     all_see(&[&reaper], &[("reaper", "alive")]);
     // Which members share an event depends on time: each is taken with its event.
@@ -264,7 +233,7 @@ fn members_come_and_go_and_are_forgotten_as_recorded() {
             }
             let there = at.iter().find(|(agent, _)| agent.name == words[0]);
             let addr = there.map_or(words[1], |(agent, there)| {
-                assert_eq!(words[1], agent.gossip.ip().to_string());
+                assert_eq!(words[1], agent.gossip().ip().to_string());
                 there
             });
             pairs.push(format!("{event} {} {addr}", words[0]));
@@ -274,33 +243,33 @@ fn members_come_and_go_and_are_forgotten_as_recorded() {
     };
     let expected = pairs(&recorded("member-event-handler-log"), &[]);
     let at = [(&victim, "127.0.0.52"), (&leaver, "127.0.0.53"), (&reaper, "127.0.0.51")];
-    wait_until("all events", || {
-        let seen = pairs(&fs::read_to_string(&log).unwrap_or_default(), &at);
+    poll_within(LONG_TIMEOUT, || {
+        let seen = pairs(&reaper.read("reap.txt"), &at);
         if seen == expected { Ok(()) } else { Err(format!("{seen:?}, not {expected:?}")) }
     });
 }
 
 #[test]
 fn files_are_written_as_recorded() {
-    let dir = tempfile::tempdir().unwrap();
-    let tags = dir.path().join("tg.json");
-    let tagged = Peer::start(Tidings, "x", &[&format!("-tags-file={}", tags.display())]);
-    tagged.stdout_of(Tidings, &["tags", "-set", "a=1", "-set", "b=2"]);
+    let tagged = Peer::start(Tidings.agent("x").flags("-tags-file=tg.json"));
+    let tags = tagged.path("tg.json");
+    tagged.command("tags -set a=1 -set b=2").succeeds();
     assert_eq!(fs::read_to_string(&tags).unwrap(), recorded("file-tagsfile"));
     assert_eq!(fs::metadata(&tags).unwrap().permissions().mode() & 0o777, 0o600);
 
-    let ring = dir.path().join("kr1.json");
     let [a, b, c] = [
         "QUFBQUFBQUFBQUFBQUFBQUFBQUFBQUFBQUFBQUFBQUE=",
         "QkJCQkJCQkJCQkJCQkJCQkJCQkJCQkJCQkJCQkJCQkI=",
         "Q0NDQ0NDQ0NDQ0NDQ0NDQw==",
     ];
-    fs::write(&ring, format!("[\"{a}\"]")).unwrap();
-    let keyed = Peer::start(Tidings, "y", &[&format!("-keyring-file={}", ring.display())]);
+    let keyed = Peer::start(
+        Tidings.agent("y").file("kr1.json", format!("[\"{a}\"]")).flags("-keyring-file=kr1.json"),
+    );
+    let ring = keyed.path("kr1.json");
     for flag in
         [format!("-install={b}"), format!("-use={b}"), format!("-remove={a}"), format!("-install={c}")]
     {
-        keyed.stdout_of(Tidings, &["keys", &flag]);
+        keyed.command("keys").arg(flag).succeeds();
     }
     assert_eq!(fs::read_to_string(&ring).unwrap(), recorded("file-keyring-after"));
     assert_eq!(fs::metadata(&ring).unwrap().permissions().mode() & 0o777, 0o600);
@@ -308,11 +277,9 @@ fn files_are_written_as_recorded() {
 
 #[test]
 fn signals_that_end_nothing_end_nothing_as_recorded() {
-    if !many_ips_or_skip() {
-        return;
-    }
+    needs!(MANY_IPS);
     for case in ["agent-sigpipe", "agent-sigusr1"] {
-        let agent = Peer::start(Tidings, case, &[]);
+        let agent = Peer::start(Tidings.agent(case));
         agent.signal(if case == "agent-sigpipe" { "PIPE" } else { "USR1" });
         if case == "agent-sigusr1" {
             // In the form of the case telemetry-sigusr1; what is counted differs.
@@ -331,13 +298,12 @@ fn signals_that_end_nothing_end_nothing_as_recorded() {
 
 #[test]
 fn a_termination_without_leave_ends_as_recorded() {
-    let stays = Peer::start(Tidings, "stays", &[]);
-    let mut goes = Peer::start(Tidings, "goes", &[]);
+    let stays = Peer::start(Tidings.agent("stays"));
+    let mut goes = Peer::start(Tidings.agent("goes"));
     goes.join(&stays);
     all_alive(&[&stays, &goes]);
     goes.signal("TERM");
-    let (status, printed) = goes.end();
-    assert_eq!(status, Some(1));
+    let printed = goes.end().fails_with(1).stdout;
     // A further line there names the member that noticed first: a race in Serf.
     let recorded = recorded("agent-sigterm");
     let last = |text: &str| {

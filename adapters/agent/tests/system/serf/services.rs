@@ -1,48 +1,27 @@
 //! Services come and go in a cluster that real Serf agents share: these receive nothing of it.
 
-use tidings_test_support::loopback::own_addr;
+use crate::kit::wait::poll_within;
+use crate::kit::{needs, own_addr};
+use crate::serf::harness::{LONG_TIMEOUT, Peer, Serf, Tidings, all_alive};
 
-use crate::serf::harness::{Peer, Serf, Tidings, all_alive, serf_is_here, wait_until};
-
-/// What a member is to the registry's commands: its HTTP address as a flag.
-struct Site(String);
-
-impl Site {
-    fn new() -> Site {
-        Site(format!("-http-addr={}", own_addr()))
-    }
-
-    #[track_caller]
-    fn stdout_of(&self, words: &[&str]) -> String {
-        let mut all = vec![words[0], self.0.as_str()];
-        all.extend(&words[1..]);
-        Tidings.run(&all).expect_success()
-    }
-
-    /// Waits until a service has this many instances here.
-    #[track_caller]
-    fn shows(&self, service: &str, instances: usize) {
-        wait_until(&format!("{instances} of {service}"), || {
-            let printed = self.stdout_of(&["service", "-format=json", service]);
-            let list: serde_json::Value =
-                serde_json::from_str(&printed).map_err(|error| error.to_string())?;
-            let found = list.as_array().map_or(0, Vec::len);
-            if found == instances { Ok(()) } else { Err(printed) }
-        });
-    }
+#[track_caller]
+fn wait_for_instances(agent: &Peer, service: &str, instances: usize) {
+    poll_within(LONG_TIMEOUT, || {
+        let list = agent.command("service -format=json").arg(service).succeeds().json();
+        let found = list.as_array().map_or(0, Vec::len);
+        if found == instances { Ok(()) } else { Err(list.to_string()) }
+    });
 }
 
 #[test]
 fn services_come_and_go_and_serf_s_agents_receive_nothing_of_it() {
-    if !serf_is_here() {
-        return;
-    }
-    let sites = [Site::new(), Site::new()];
+    needs!(SERF);
+    let http = || format!("-http-addr={}", own_addr());
     let agents = [
-        Peer::start(Serf, "s1", &["-log-level=debug"]),
-        Peer::start(Tidings, "t1", &["-log-level=debug", &sites[0].0]),
-        Peer::start(Serf, "s2", &["-log-level=debug"]),
-        Peer::start(Tidings, "t2", &["-log-level=debug", &sites[1].0]),
+        Peer::start(Serf.agent("s1").flags("-log-level=debug")),
+        Peer::start(Tidings.agent("t1").flags("-log-level=debug").arg(http())),
+        Peer::start(Serf.agent("s2").flags("-log-level=debug")),
+        Peer::start(Tidings.agent("t2").flags("-log-level=debug").arg(http())),
     ];
     for agent in &agents[1..] {
         agent.join(&agents[0]);
@@ -53,15 +32,14 @@ fn services_come_and_go_and_serf_s_agents_receive_nothing_of_it() {
     // A few hundred bytes each, so that some travel by datagram and some by stream.
     let tag = format!("-tag={}", "x".repeat(900));
     for round in 0..10 {
-        let (here, there) = (&sites[round % 2], &sites[(round + 1) % 2]);
-        let id = format!("-id=web-{round}");
-        here.stdout_of(&["register", "-name=web", &id, "-port=80", "-ttl=10m"]);
-        here.stdout_of(&["register", "-name=large", "-port=81", &tag, &tag, &tag]);
-        there.shows("web", 1);
-        there.shows("large", 1);
-        here.stdout_of(&["deregister", &format!("web-{round}"), "large"]);
-        there.shows("web", 0);
-        there.shows("large", 0);
+        let (here, there) = if round % 2 == 0 { (&agents[1], &agents[3]) } else { (&agents[3], &agents[1]) };
+        here.command(&format!("register -name=web -id=web-{round} -port=80 -ttl=10m")).succeeds();
+        here.command("register -name=large -port=81").args([&tag, &tag, &tag]).succeeds();
+        wait_for_instances(there, "web", 1);
+        wait_for_instances(there, "large", 1);
+        here.command(&format!("deregister web-{round} large")).succeeds();
+        wait_for_instances(there, "web", 0);
+        wait_for_instances(there, "large", 0);
     }
 
     // Members look the same as before, marker and all, and the only warnings are about late answers to probes:
