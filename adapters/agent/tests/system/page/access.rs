@@ -3,20 +3,19 @@
 use serde_json::{Value, json};
 
 use super::browser::Browser;
-use super::{agent, put};
-use crate::support::access::{config, secret};
-use crate::support::web::request;
+use super::ui_agent;
+use crate::kit::access::{config, secret};
+use crate::kit::{Http as _, needs};
 
 #[test]
 fn the_page_explains_empty_lists_and_takes_a_token() {
-    let Some(browser) = Browser::open() else { return };
-    let dir = tempfile::tempdir().unwrap();
+    needs!(CHROMEDRIVER);
+    let browser = Browser::open();
     let mut config = config(&[("anonymous", r#"node_prefix "" { policy = "read" }"#)]);
     config["service"] = json!({"name": "billing"});
-    std::fs::write(dir.path().join("a.json"), config.to_string()).unwrap();
-    let (_agent, addr) = agent(dir.path(), "alpha", &["-config-file=a.json"]);
+    let agent = ui_agent("alpha").config(&config).start();
 
-    browser.load(&format!("http://{addr}/ui/#/services"));
+    browser.load(&format!("http://{}/ui/#/services", agent.http()));
     browser.wait_for(".hidden-by-rules", "you are not signed in");
     assert!(!browser.texts("main").concat().contains("billing"));
     browser.press("Sign in");
@@ -28,20 +27,19 @@ fn the_page_explains_empty_lists_and_takes_a_token() {
 
 #[test]
 fn the_page_makes_no_claim_about_what_is_hidden() {
-    let Some(browser) = Browser::open() else { return };
-    let dir = tempfile::tempdir().unwrap();
-    let write = |anonymous: &str| {
+    needs!(CHROMEDRIVER);
+    let browser = Browser::open();
+    let config_with = |anonymous: &str| {
         let mut config =
             config(&[("anonymous", anonymous), ("sessions", r#"session_prefix "" { policy = "read" }"#)]);
         config["service"] = json!({"name": "billing"});
-        std::fs::write(dir.path().join("a.json"), config.to_string()).unwrap();
+        config
     };
-    write("");
-    let (_agent, addr) = agent(dir.path(), "alpha", &["-config-file=a.json", "-store", "-data-dir=data"]);
+    let agent = ui_agent("alpha").config(&config_with("")).store().start();
     let token = format!("token={}", secret("operator"));
-    let session = request(addr, "PUT", &format!("/v1/session/create?{token}"), r#"{"Lease": "1h"}"#).json();
-    put(addr, &format!("/v1/kv/job?acquire={}&{token}", session["ID"].as_str().unwrap()), &Value::Null);
-    put(addr, &format!("/v1/event/fire/deploy?{token}"), &Value::Null);
+    let session = agent.put(&format!("/v1/session/create?{token}"), r#"{"Lease": "1h"}"#).send().json();
+    agent.put(&format!("/v1/kv/job?acquire={}&{token}", session["ID"].as_str().unwrap()), "").send().ok();
+    agent.put(&format!("/v1/event/fire/deploy?{token}"), "").send().ok();
 
     let expect = |route: &str, text: &str, claims: &[&str]| {
         browser.go(route);
@@ -49,7 +47,7 @@ fn the_page_makes_no_claim_about_what_is_hidden() {
         let shown = browser.texts("main").concat();
         assert!(!claims.iter().any(|claim| shown.contains(claim)), "{route}: {shown}");
     };
-    browser.load(&format!("http://{addr}/ui/#/services"));
+    browser.load(&format!("http://{}/ui/#/services", agent.http()));
     browser.wait_for("header.top button", "Sign in");
     let claims = [
         "No problems found",
@@ -72,11 +70,11 @@ fn the_page_makes_no_claim_about_what_is_hidden() {
     expect("#/locks", "Sign in to see locks.", &["no locks are held", "0 locks"]);
 
     // Anonymous clients get no other sign that a list is only partly visible.
-    write(
+    agent.write_config(&config_with(
         r#"node_prefix "" { policy = "read" } service "web" { policy = "read" }
            session "beta" { policy = "read" } key_prefix "public/" { policy = "read" }"#,
-    );
-    put(addr, &format!("/v1/agent/reload?{token}"), &Value::Null);
+    ));
+    agent.put(&format!("/v1/agent/reload?{token}"), "").send().ok();
     expect("#/kv", "None are visible to you. Sign in to see all keys.", &["no keys"]);
     expect("#/kv/public/", "There are no keys here.", &["Sign in"]);
     expect("#/locks", "None are visible to you. Sign in to see all locks.", &["no locks are held"]);
@@ -104,12 +102,12 @@ fn the_page_makes_no_claim_about_what_is_hidden() {
 
 #[test]
 fn tokens_are_created_and_revoked() {
-    let Some(browser) = Browser::open() else { return };
-    let (dir, mut config) = (tempfile::tempdir().unwrap(), config::<&str>(&[]));
+    needs!(CHROMEDRIVER);
+    let browser = Browser::open();
+    let mut config = config::<&str>(&[]);
     config["access"]["api"] = true.into();
-    std::fs::write(dir.path().join("a.json"), config.to_string()).unwrap();
-    let (_agent, addr) = agent(dir.path(), "alpha", &["-config-file=a.json", "-store", "-data-dir=data"]);
-    browser.load(&format!("http://{addr}/ui/#/acls/policies"));
+    let agent = ui_agent("alpha").config(&config).store().start();
+    browser.load(&format!("http://{}/ui/#/acls/policies", agent.http()));
     browser.wait_for(".failure", "lacks acl:read");
     browser.press("Sign in");
     browser.write("[name=token]", &secret("operator"));
@@ -132,28 +130,27 @@ fn tokens_are_created_and_revoked() {
     browser.press("Create");
     browser.wait_for("tbody", "<b>deploy</b>");
     let path = format!("/v1/kv/a?token={}", browser.texts(".secret code").concat().trim());
-    assert_eq!(request(addr, "PUT", &path, "").status, 200);
+    agent.put(&path, "").send().ok();
     browser.press("Revoke");
     browser.wait_until("tbody button", "no button", <[String]>::is_empty);
-    assert_eq!(request(addr, "PUT", &path, "").status, 403);
+    agent.put(&path, "").send().has_status(403);
 }
 
 #[test]
 fn rules_are_shown_and_edited_and_tokens_fit_a_phone() {
-    let Some(browser) = Browser::open() else { return };
-    let (dir, mut config) =
-        (tempfile::tempdir().unwrap(), config(&[("files", r#"key "f" { policy = "read" }"#)]));
+    needs!(CHROMEDRIVER);
+    let browser = Browser::open();
+    let mut config = config(&[("files", r#"key "f" { policy = "read" }"#)]);
     config["access"]["api"] = true.into();
-    std::fs::write(dir.path().join("a.json"), config.to_string()).unwrap();
-    let (_agent, addr) = agent(dir.path(), "alpha", &["-config-file=a.json", "-store", "-data-dir=data"]);
+    let agent = ui_agent("alpha").config(&config).store().start();
     let path = |rest: &str| format!("/v1/acl/{rest}?token={}", secret("operator"));
     let policy = |rules: &str| json!({"Name": "ci", "Description": "<b>d</b>", "Datacenters": ["dc1"], "Rules": rules});
     let rules = |name: &str| format!(r#"key "</textarea><b>{name}</b>" {{ policy = "read" }}"#);
-    let stored = || request(addr, "GET", &path("policy/name/ci"), "").json();
+    let stored = || agent.get(&path("policy/name/ci")).send().json();
     let editor =
         |property: &str| browser.run("return document.querySelector('textarea')[arguments[0]]", &[property]);
     browser.set_width(360);
-    browser.load(&format!("http://{addr}/ui/#/acls/policies"));
+    browser.load(&format!("http://{}/ui/#/acls/policies", agent.http()));
     browser.press("Sign in");
     browser.write("[name=token]", &secret("operator"));
     browser.press("Continue");
@@ -162,7 +159,7 @@ fn rules_are_shown_and_edited_and_tokens_fit_a_phone() {
     browser.wait_for(".rules", "read-only (in files)");
     assert!(editor("readOnly") == true && editor("value").as_str().unwrap().contains("\"f\""));
 
-    put(addr, &path("policy"), &policy(&rules("first")));
+    agent.put(&path("policy"), policy(&rules("first"))).send().ok();
     browser.press("Edit");
     browser.wait_for(".rules", "Policy ci");
     assert_eq!(editor("value"), rules("first"));
@@ -171,7 +168,8 @@ fn rules_are_shown_and_edited_and_tokens_fit_a_phone() {
     browser.wait_for(".failure", "");
     assert_eq!(editor("value"), "key {{");
 
-    put(addr, &path(&format!("policy/{}", stored()["ID"].as_str().unwrap())), &policy(&rules("theirs")));
+    let by_id = path(&format!("policy/{}", stored()["ID"].as_str().unwrap()));
+    agent.put(&by_id, policy(&rules("theirs"))).send().ok();
     browser.write("[name=Rules]", &rules("mine"));
     browser.press("Save");
     browser.wait_for(".conflict pre", &rules("theirs"));
@@ -182,11 +180,8 @@ fn rules_are_shown_and_edited_and_tokens_fit_a_phone() {
         assert_eq!(stored()[field], *value);
     }
 
-    put(
-        addr,
-        &path("token"),
-        &json!({"Description": "internationalization", "Policies": [{"Name": "global-management"}]}),
-    );
+    let body = json!({"Description": "internationalization", "Policies": [{"Name": "global-management"}]});
+    agent.put(&path("token"), body).send().ok();
     browser.go("#/acls");
     browser.wait_for("tbody", "internationalization");
     let broken = "return [...document.querySelectorAll('tbody .word')].filter((it) => {

@@ -1,18 +1,13 @@
 //! Chromium, driven over WebDriver.
 
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::net::{SocketAddr, TcpStream};
-use std::process::Command;
+use std::io::{BufRead as _, BufReader, Read as _};
+use std::net::SocketAddr;
 use std::sync::{Condvar, Mutex};
-use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
-use tidings_test_support::loopback::own_port;
 
-use crate::support::{Process, is_here};
-
-/// The longest anything is awaited.
-const TIMEOUT: Duration = Duration::from_secs(60);
+use crate::kit::wait::poll;
+use crate::kit::{Command, Http as _, Process, own_port};
 
 /// More browsers at once would starve the tests that run beside them.
 const BROWSERS_MAX: usize = 4;
@@ -44,16 +39,12 @@ pub(super) struct Browser {
     _permit: Permit,
 }
 
-/// Sends a request to the driver, which keeps connections open.
+/// Sends a request to the driver. The kit cannot read the response, because the driver keeps the connection open and
+/// writes no space after a header's name.
 fn command(driver: SocketAddr, method: &str, path: &str, body: &Value) -> Value {
-    let mut stream = TcpStream::connect(driver).unwrap();
-    let body = body.to_string();
-    write!(
-        stream,
-        "{method} {path} HTTP/1.1\r\nHost: {driver}\r\nContent-Length: {}\r\n\r\n{body}",
-        body.len()
-    )
-    .unwrap();
+    let stream = driver.request(method, path).header("Connection", "keep-alive").body(body).open();
+    // The driver enforces its own timeouts, which are longer than the kit's.
+    stream.set_read_timeout(None).unwrap();
     let mut stream = BufReader::new(stream);
     let (mut line, mut length) = (String::new(), 0);
     while line != "\r\n" {
@@ -69,15 +60,11 @@ fn command(driver: SocketAddr, method: &str, path: &str, body: &Value) -> Value 
 }
 
 impl Browser {
-    /// `None`: none is installed, and the test is skipped.
-    pub(super) fn open() -> Option<Browser> {
-        if !is_here("chromedriver", "--version", "chromium-driver") {
-            return None;
-        }
+    pub(super) fn open() -> Browser {
         let permit = Permit::acquire();
         // With `--port=0`, the driver picks a port that is free on `::1` and exits if it is in use on 127.0.0.1.
         let addr = own_port([127, 0, 0, 1]);
-        let driver = Process::spawn(Command::new("chromedriver").arg(format!("--port={}", addr.port())));
+        let driver = Command::new("chromedriver").arg(format!("--port={}", addr.port())).spawn();
         driver.wait_for("started successfully", 1);
         let mut args = vec![
             "--headless",
@@ -98,7 +85,7 @@ impl Browser {
         } } });
         let answer = command(addr, "POST", "/session", &capabilities);
         let session = answer["sessionId"].as_str().unwrap_or_else(|| panic!("{answer}")).to_owned();
-        Some(Browser { _driver: driver, addr, session, _permit: permit })
+        Browser { _driver: driver, addr, session, _permit: permit }
     }
 
     pub(super) fn send(&self, what: &str, body: &Value) -> Value {
@@ -133,21 +120,10 @@ impl Browser {
 
     #[track_caller]
     pub(super) fn wait_until(&self, selector: &str, expected: &str, holds: impl Fn(&[String]) -> bool) {
-        let start = Instant::now();
-        loop {
-            let texts = self.texts(selector);
-            if holds(&texts) {
-                return;
-            }
-            if start.elapsed() > TIMEOUT {
-                panic!(
-                    "{selector} is {texts:?}, not {expected}\n{:.3000}\n{:?}",
-                    self.texts("body")[0],
-                    self.errors()
-                );
-            }
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        poll(|| match self.texts(selector) {
+            texts if holds(&texts) => Ok(()),
+            texts => Err(format!("{selector} is {texts:?}, not {expected}")),
+        });
     }
 
     /// Waits until one of the elements contains a text.
@@ -207,6 +183,15 @@ impl Browser {
 
 impl Drop for Browser {
     fn drop(&mut self) {
+        if std::thread::panicking() {
+            // `send` would panic on an error response, and a second panic aborts all tests.
+            let post =
+                |what, body| command(self.addr, "POST", &format!("/session/{}/{what}", self.session), &body);
+            let text =
+                post("execute/sync", json!({ "script": "return document.body.textContent", "args": [] }));
+            eprintln!("---- the page ----\n{:.3000}", text.as_str().unwrap_or_default());
+            eprintln!("{}", post("se/log", json!({ "type": "browser" })));
+        }
         command(self.addr, "DELETE", &format!("/session/{}", self.session), &json!({}));
     }
 }

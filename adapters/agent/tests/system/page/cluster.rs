@@ -1,12 +1,10 @@
 //! A cluster from its first agent to a bad night.
 
-use std::net::SocketAddr;
-
 use serde_json::{Value, json};
 
 use super::browser::Browser;
-use super::{agent, put};
-use crate::support::web::request;
+use super::ui_agent;
+use crate::kit::{Agent, Http as _, needs, shell};
 
 const FIRST_CELLS: &str = "tbody td:first-child";
 const INSTANCES: &str = ".instances td:first-child b";
@@ -14,42 +12,42 @@ const PROBLEMS: &str = ".verdict li";
 const ENTER: char = '\u{e007}';
 const HOSTILE: &str = "<img src=x onerror=alert(1)>'\"/?#%$(id)";
 
-fn register(addr: SocketAddr, name: &str, id: &str, tag: &str) {
+fn register(agent: &Agent, name: &str, id: &str, tag: &str) {
     let check = json!({ "CheckID": id, "Name": "ready", "TTL": "1h", "Status": "passing" });
     let service = json!({ "Name": name, "ID": id, "Port": 5432, "Tags": [tag], "Meta": { "slot": id }, "Check": check });
-    put(addr, "/v1/agent/service/register", &service);
+    agent.put("/v1/agent/service/register", &service).send().ok();
 }
 
-fn report(addr: SocketAddr, check: &str, status: &str, output: &str) {
-    put(addr, &format!("/v1/agent/check/update/{check}"), &json!({ "Status": status, "Output": output }));
+fn report(agent: &Agent, check: &str, status: &str, output: &str) {
+    let body = json!({ "Status": status, "Output": output });
+    agent.put(&format!("/v1/agent/check/update/{check}"), body).send().ok();
 }
 
 #[test]
 fn a_cluster_is_shown_from_its_first_agent_to_a_bad_night() {
-    let Some(browser) = Browser::open() else { return };
-    let dir = tempfile::tempdir().unwrap();
-    let (alpha, addr) = agent(dir.path(), "alpha", &["-dns-addr=127.0.0.1:0"]);
-    browser.load(&format!("http://{addr}/"));
+    needs!(CHROMEDRIVER);
+    let browser = Browser::open();
+    let alpha = ui_agent("alpha").dns().start();
+    browser.load(&format!("http://{}/", alpha.http()));
     let join = an_empty_cluster_shows_the_next_steps(&browser);
-    let (beta, beta_addr) =
-        agent(dir.path(), "beta", &[&join, "-tag=role=db", "-event-handler=query:load=echo idle"]);
-    register(addr, "web", "web-1", "blue");
-    register(addr, "payments", "pay-1", "primary");
-    register(beta_addr, "payments", "pay-2", "standby");
+    let beta = ui_agent("beta").args([&join, "-tag=role=db", "-event-handler=query:load=echo idle"]).start();
+    register(&alpha, "web", "web-1", "blue");
+    register(&alpha, "payments", "pay-1", "primary");
+    register(&beta, "payments", "pay-2", "standby");
     browser.wait_for(".tiles", "3 of 3 instances");
     browser.wait_for_all(".steps", &[]);
 
     a_change_shows_within_a_second(&browser);
-    problems_come_first(&browser, beta_addr);
+    problems_come_first(&browser, &beta);
     filters_narrow_each_list(&browser);
-    a_selection_survives_updates(&browser, addr);
+    a_selection_survives_updates(&browser, &alpha);
     maintenance_has_its_reason_and_is_no_problem(&browser);
     events_have_receipts_and_queries_responses(&browser);
     the_doctor_runs_on_request(&browser);
-    hostile_names_stay_text(&browser, addr);
+    hostile_names_stay_text(&browser, &alpha);
     the_search_finds_each_kind(&browser);
     drop(beta);
-    a_failure_is_explained_also_to_a_page_opened_later(&browser, addr);
+    a_failure_is_explained_also_to_a_page_opened_later(&browser, &alpha);
     no_page_is_wider_than_a_phone(&browser);
     drop(alpha);
     browser.wait_for(".outage", "Not up to date: the agent is not responding");
@@ -90,7 +88,7 @@ fn a_change_shows_within_a_second(browser: &Browser) {
     }
 }
 
-fn problems_come_first(browser: &Browser, beta: SocketAddr) {
+fn problems_come_first(browser: &Browser, beta: &Agent) {
     report(beta, "pay-2", "critical", &format!("connection refused{}the end", " .".repeat(400)));
     browser.wait_for_all("head title", &["(1) dc1 · Tidings"]);
     for part in ["criticalpayments on betafor ", "“ready”: connection refused", "1 of 2 instances passing"]
@@ -139,17 +137,17 @@ fn filters_narrow_each_list(browser: &Browser) {
     browser.wait_for_all(".map text", &["alpha", "beta"]);
 }
 
-fn a_selection_survives_updates(browser: &Browser, addr: SocketAddr) {
+fn a_selection_survives_updates(browser: &Browser, agent: &Agent) {
     browser.go("#/services");
     browser.run("getSelection().selectAllChildren(document.querySelector('tbody tr:last-child a'))", &[]);
-    register(addr, "web", "web-2", "blue");
-    report(addr, "web-1", "critical", "down");
-    report(addr, "web-2", "critical", "down");
+    register(agent, "web", "web-2", "blue");
+    report(agent, "web-1", "critical", "down");
+    report(agent, "web-2", "critical", "down");
     browser.wait_for_all(FIRST_CELLS, &["web", "payments"]);
     assert_eq!(browser.run("return getSelection().toString()", &[]), "web");
     browser.run("getSelection().empty()", &[]);
-    put(addr, "/v1/agent/service/deregister/web-2", &Value::Null);
-    report(addr, "web-1", "passing", "");
+    agent.put("/v1/agent/service/deregister/web-2", "").send().ok();
+    report(agent, "web-1", "passing", "");
 }
 
 fn maintenance_has_its_reason_and_is_no_problem(browser: &Browser) {
@@ -199,16 +197,13 @@ fn the_doctor_runs_on_request(browser: &Browser) {
     browser.wait_for(".doctor", "of 2 members responded");
 }
 
-fn hostile_names_stay_text(browser: &Browser, addr: SocketAddr) {
+fn hostile_names_stay_text(browser: &Browser, agent: &Agent) {
     let service = json!({ "Service": HOSTILE, "ID": "__proto__", "Tags": [HOSTILE, "w".repeat(200)] });
     let check = json!({ "CheckID": "constructor", "Name": HOSTILE, "ServiceID": "__proto__", "Status": "critical", "Output": HOSTILE });
-    put(
-        addr,
-        "/v1/catalog/register",
-        &json!({ "Node": HOSTILE, "Address": "192.0.2.7", "Service": service, "Check": check }),
-    );
+    let body = json!({ "Node": HOSTILE, "Address": "192.0.2.7", "Service": service, "Check": check });
+    agent.put("/v1/catalog/register", body).send().ok();
     let event = json!({ "name": HOSTILE, "payload": HOSTILE }).to_string();
-    assert_eq!(request(addr, "POST", "/v1/control/event", &event).status, 200);
+    agent.post("/v1/control/event", &event).send().ok();
     browser.wait_for(PROBLEMS, &format!("“{HOSTILE}”: {HOSTILE}"));
     browser.wait_for(".journal", &format!("event {HOSTILE} {HOSTILE}"));
     let click = "[...document.querySelectorAll('a')].find((it) => it.hash.startsWith(arguments[0])).click()";
@@ -222,8 +217,7 @@ fn hostile_names_stay_text(browser: &Browser, addr: SocketAddr) {
     // A shell takes the name as one word.
     let watch = browser.texts(".command code").pop().unwrap();
     let script = format!("tidings() {{ printf %s \"$3\"; }}; {watch}");
-    let printed = std::process::Command::new("sh").args(["-c", &script]).output().unwrap().stdout;
-    assert_eq!(String::from_utf8_lossy(&printed), HOSTILE);
+    assert_eq!(shell(&script).run().stdout, HOSTILE);
 }
 
 fn the_search_finds_each_kind(browser: &Browser) {
@@ -239,11 +233,11 @@ fn the_search_finds_each_kind(browser: &Browser) {
     }
 }
 
-fn a_failure_is_explained_also_to_a_page_opened_later(browser: &Browser, addr: SocketAddr) {
+fn a_failure_is_explained_also_to_a_page_opened_later(browser: &Browser, agent: &Agent) {
     browser.go("#/nodes?state=failed");
     browser.wait_for_all(FIRST_CELLS, &["beta"]);
     browser.load("about:blank");
-    browser.load(&format!("http://{addr}/ui/"));
+    browser.load(&format!("http://{}/ui/", agent.http()));
     for part in ["failedbetafor ", "Detected by alpha", "Services unavailable on this node: payments"] {
         browser.wait_for(".verdict li:first-child", part);
     }

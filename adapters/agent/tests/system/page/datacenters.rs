@@ -3,17 +3,18 @@
 use serde_json::{Value, json};
 
 use super::browser::Browser;
-use super::{agent, put};
-use crate::support::own_addr;
+use super::ui_agent;
+use crate::kit::{Http as _, needs, own_addr};
 
 #[test]
 fn the_reader_chooses_a_datacenter() {
-    let Some(browser) = Browser::open() else { return };
-    let (dir, wan) = (tempfile::tempdir().unwrap(), own_addr());
-    let (_one, addr) = agent(dir.path(), "alpha", &["-datacenter=dc1", &format!("-wan-bind={wan}")]);
+    needs!(CHROMEDRIVER);
+    let browser = Browser::open();
+    let wan = own_addr();
+    let alpha = ui_agent("alpha").args(["-datacenter=dc1", &format!("-wan-bind={wan}")]).start();
     let flags = ["-datacenter=dc2", "-wan-bind=127.0.0.1:0", &format!("-wan-join={wan}")];
-    let (two, there) = agent(dir.path(), "bravo", &flags);
-    browser.load(&format!("http://{addr}/ui/#/services"));
+    let bravo = ui_agent("bravo").args(flags).start();
+    browser.load(&format!("http://{}/ui/#/services", alpha.http()));
     browser.wait_for_all("header option", &["dc1", "dc2"]);
     let choose = "const it = document.querySelector('header select'); it.value = arguments[0]; \
                   it.dispatchEvent(new Event('change'));";
@@ -21,13 +22,13 @@ fn the_reader_chooses_a_datacenter() {
     browser.wait_for("footer", "As seen by gateway bravo");
     browser.wait_for_all("header option:checked", &["dc2"]);
     browser.wait_for_all("nav a", &["Overview", "Services", "Nodes", "Events"]);
-    put(there, "/v1/agent/service/register", &json!({"Name": "billing"}));
+    bravo.put("/v1/agent/service/register", json!({"Name": "billing"})).send().ok();
     browser.wait_for("main", "billing");
     browser.go("#/services/billing");
     browser.wait_for("main", "/v1/health/service/billing?passing&dc=dc2");
     assert_eq!(browser.errors(), [Value::Null; 0]);
 
-    drop(two);
+    drop(bravo);
     browser.wait_for(".outage", "datacenter dc2 cannot be reached");
     browser.wait_for("main", "billing");
     browser.run(choose, &["dc1"]);

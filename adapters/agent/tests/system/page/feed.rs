@@ -1,12 +1,12 @@
 //! `/v1/agent/overview`, without a browser.
 
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use super::{agent, put};
-use crate::support::web::request;
+use super::ui_agent;
+use crate::kit::Http as _;
+use crate::kit::wait::poll;
 
 /// A client that applies each response as the manual describes.
 struct Follower {
@@ -36,8 +36,7 @@ impl Follower {
 
     /// Returns whether the response was complete.
     fn update(&mut self) -> bool {
-        let answer =
-            request(self.addr, "GET", &format!("/v1/agent/overview?index={}&wait=1s", self.index), "");
+        let answer = self.addr.get(&format!("/v1/agent/overview?index={}&wait=1s", self.index)).send();
         self.index.clone_from(&answer.headers["x-consul-index"]);
         let mut overview = answer.json();
         for (name, node) in
@@ -58,15 +57,12 @@ impl Follower {
     /// Follows until a condition holds, and a new client gets exactly what this one has assembled.
     #[track_caller]
     fn until(&mut self, holds: impl Fn(&Value) -> bool) {
-        let start = Instant::now();
-        loop {
+        poll(|| {
             assert!(!self.update(), "only changes are sent");
             let new = Follower::new(self.addr);
-            if holds(&self.nodes) && (&new.nodes, &new.history) == (&self.nodes, &self.history) {
-                return;
-            }
-            assert!(start.elapsed() < Duration::from_secs(60), "{}\n{}", self.nodes, new.nodes);
-        }
+            let is_same = (&new.nodes, &new.history) == (&self.nodes, &self.history);
+            if holds(&self.nodes) && is_same { Ok(()) } else { Err(format!("{}\n{}", self.nodes, new.nodes)) }
+        });
     }
 
     /// The states that a member or a check has had.
@@ -81,34 +77,27 @@ impl Follower {
 
 #[test]
 fn changes_add_up_to_the_complete_overview() {
-    let dir = tempfile::tempdir().unwrap();
-    let (_alpha, addr) = agent(dir.path(), "alpha", &[]);
-    let mut follower = Follower::new(addr);
+    let alpha = ui_agent("alpha").start();
+    let mut follower = Follower::new(alpha.http());
     let join = format!("-join=127.0.0.1:{}", follower.nodes["alpha"]["Port"]);
-    let (_beta, beta) = agent(dir.path(), "beta", &[&join]);
+    let beta = ui_agent("beta").arg(join).start();
 
-    put(
-        beta,
-        "/v1/agent/service/register",
-        &json!({ "Name": "web", "Check": { "CheckID": "c", "TTL": "1h" } }),
-    );
-    put(
-        beta,
-        "/v1/catalog/register",
-        &json!({ "Node": "printer", "Address": "192.0.2.9", "Service": { "Service": "ipp" } }),
-    );
+    let body = json!({ "Name": "web", "Check": { "CheckID": "c", "TTL": "1h" } });
+    beta.put("/v1/agent/service/register", body).send().ok();
+    let body = json!({ "Node": "printer", "Address": "192.0.2.9", "Service": { "Service": "ipp" } });
+    beta.put("/v1/catalog/register", body).send().ok();
     follower.until(|nodes| {
         nodes["printer"]["State"] == "external" && nodes["beta"]["Checks"]["c"]["State"] == "critical"
     });
-    put(beta, "/v1/agent/check/pass/c", &Value::Null);
+    beta.put("/v1/agent/check/pass/c", "").send().ok();
     follower.until(|nodes| nodes["beta"]["Checks"]["c"]["State"] == "passing");
-    put(beta, "/v1/agent/service/deregister/web", &Value::Null);
+    beta.put("/v1/agent/service/deregister/web", "").send().ok();
     follower.until(|nodes| nodes["beta"]["Services"] == json!({}) && nodes["beta"]["Checks"] == json!({}));
     assert_eq!(follower.states("CheckID", "c", &["check"]), ["critical", "passing"]);
 
-    put(beta, "/v1/agent/leave", &Value::Null);
+    beta.put("/v1/agent/leave", "").send().ok();
     follower.until(|nodes| nodes["beta"]["State"] == "left" && nodes["printer"]["State"] == "external");
-    put(addr, "/v1/catalog/deregister", &json!({ "Node": "printer" }));
+    alpha.put("/v1/catalog/deregister", json!({ "Node": "printer" })).send().ok();
     follower.until(|nodes| nodes.get("printer").is_none());
     let states = follower.states("Node", "beta", &["join", "member"]);
     assert_eq!((states[0], states[states.len() - 1]), ("alive", "left"));
@@ -122,13 +111,12 @@ fn changes_add_up_to_the_complete_overview() {
 
 #[test]
 fn a_suspicion_and_its_refutation_are_recorded_by_both_members() {
-    let dir = tempfile::tempdir().unwrap();
-    let (_alpha, addr) = agent(dir.path(), "alpha", &["-profile=local"]);
-    let mut follower = Follower::new(addr);
+    let alpha = ui_agent("alpha").flags("-profile=local").start();
+    let mut follower = Follower::new(alpha.http());
     let join = format!("-join=127.0.0.1:{}", follower.nodes["alpha"]["Port"]);
-    let (beta, beta_addr) = agent(dir.path(), "beta", &["-profile=local", &join]);
+    let beta = ui_agent("beta").args(["-profile=local", &join]).start();
     follower.until(|nodes| nodes["beta"]["State"] == "alive");
-    let mut own = Follower::new(beta_addr);
+    let mut own = Follower::new(beta.http());
     beta.signal("STOP");
     follower.until(|nodes| nodes["beta"]["State"] != "alive");
     beta.signal("CONT");
@@ -144,8 +132,7 @@ fn a_suspicion_and_its_refutation_are_recorded_by_both_members() {
 
 #[test]
 fn properties_of_an_embedded_member_are_no_changes() {
-    let dir = tempfile::tempdir().unwrap();
-    let (_agent, addr) = agent(dir.path(), "alpha", &[]);
+    let agent = ui_agent("alpha").start();
     let runtime =
         std::sync::Arc::new(tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap());
     // The member runs while this thread blocks in requests, until the test ends.
@@ -155,14 +142,14 @@ fn properties_of_an_embedded_member_are_no_changes() {
     let mut config = tidings_core::Config::local("embedded", "127.0.0.1:0".parse().unwrap());
     config.registry.enabled = true;
     let member = runtime.block_on(async { tidings_tokio::spawn(config, Default::default()) }).unwrap();
-    put(addr, &format!("/v1/agent/join/{}", member.local_addr()), &Value::Null);
-    let mut follower = Follower::new(addr);
+    agent.put(&format!("/v1/agent/join/{}", member.local_addr()), "").send().ok();
+    let mut follower = Follower::new(agent.http());
     follower.until(|nodes| nodes["embedded"]["State"] == "alive");
 
     runtime.block_on(member.set_property("shard", "7")).unwrap();
     runtime.block_on(member.user_event("afterwards", "", false)).unwrap();
     let changes = format!("/v1/agent/overview?index={}&wait=1s", follower.index);
-    let mut responses = std::iter::repeat_with(|| request(addr, "GET", &changes, "").text()).take(60);
+    let mut responses = std::iter::repeat_with(|| agent.get(&changes).send().text()).take(60);
     let response = responses.find(|text| text.contains("afterwards")).unwrap();
     assert!(!response.contains("properties") && !response.contains("shard"), "{response}");
 }

@@ -3,7 +3,8 @@
 use serde_json::{Value, json};
 
 use super::browser::Browser;
-use super::{agent, put};
+use super::ui_agent;
+use crate::kit::{Http as _, needs};
 
 /// Leaves the page open in a tab that reports its state to the others, and continues in a new tab.
 fn open_hidden_tab(browser: &Browser, url: &str) {
@@ -21,9 +22,9 @@ fn open_hidden_tab(browser: &Browser, url: &str) {
 
 #[test]
 fn a_large_cluster_is_read_once_and_then_only_its_changes() {
-    let Some(browser) = Browser::open() else { return };
-    let dir = tempfile::tempdir().unwrap();
-    let (_agent, addr) = agent(dir.path(), "alpha", &[]);
+    needs!(CHROMEDRIVER);
+    let browser = Browser::open();
+    let agent = ui_agent("alpha").start();
     let instance = |n: usize, status: &str| {
         let id = format!("web-{n}");
         let (service, check) = (
@@ -32,8 +33,10 @@ fn a_large_cluster_is_read_once_and_then_only_its_changes() {
         );
         json!({ "Node": format!("node-{}", n / 3), "Address": "192.0.2.1", "Service": service, "Check": check })
     };
-    let url = format!("http://{addr}/ui/#/services/web");
-    (0..3000).for_each(|n| put(addr, "/v1/catalog/register", &instance(n, "passing")));
+    let url = format!("http://{}/ui/#/services/web", agent.http());
+    for n in 0..3000 {
+        agent.put("/v1/catalog/register", instance(n, "passing")).send().ok();
+    }
     open_hidden_tab(&browser, &url);
     browser.load(&url);
     browser.wait_for(".heading", "3,000 of 3,000 instances passing");
@@ -45,7 +48,7 @@ fn a_large_cluster_is_read_once_and_then_only_its_changes() {
         "return performance.getEntriesByType('resource').filter((it) => it.name.includes('agent/overview'))
                     .reduce((sum, it) => sum + it.decodedBodySize, 0)";
     browser.run("performance.clearResourceTimings()", &[]);
-    put(addr, "/v1/catalog/register", &instance(2999, "critical"));
+    agent.put("/v1/catalog/register", instance(2999, "critical")).send().ok();
     browser.wait_for("tbody tr:first-child", "web-2999");
     let bytes = browser.run(script, &[]);
     assert!((1..2000).contains(&bytes.as_u64().unwrap()), "{bytes}");

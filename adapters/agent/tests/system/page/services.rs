@@ -3,13 +3,14 @@
 use serde_json::json;
 
 use super::browser::Browser;
-use super::{agent, put};
+use super::ui_agent;
+use crate::kit::{Http as _, needs};
 
 #[test]
 fn a_service_without_a_healthy_instance_comes_first() {
-    let Some(browser) = Browser::open() else { return };
-    let dir = tempfile::tempdir().unwrap();
-    let (_agent, addr) = agent(dir.path(), "alpha", &[]);
+    needs!(CHROMEDRIVER);
+    let browser = Browser::open();
+    let agent = ui_agent("alpha").start();
     for (name, statuses) in [
         ("a-fine", &["passing"][..]),
         ("b-degraded", &["critical", "passing"]),
@@ -19,16 +20,16 @@ fn a_service_without_a_healthy_instance_comes_first() {
     ] {
         for (index, status) in statuses.iter().enumerate() {
             let service = json!({"ID": format!("{name}{index}"), "Name": name, "Check": {"TTL": "1h", "Status": status}});
-            put(addr, "/v1/agent/service/register", &service);
+            agent.put("/v1/agent/service/register", &service).send().ok();
         }
     }
-    put(addr, "/v1/agent/service/maintenance/d-maintenance0?enable=true", &json!(null));
-    browser.load(&format!("http://{addr}/ui/#/services"));
+    agent.put("/v1/agent/service/maintenance/d-maintenance0?enable=true", "").send().ok();
+    browser.load(&format!("http://{}/ui/#/services", agent.http()));
     browser.wait_for_all(
         "tbody td:first-child",
         &["e-down", "d-maintenance", "c-warning", "b-degraded", "a-fine"],
     );
-    browser.load(&format!("http://{addr}/ui/#/"));
+    browser.load(&format!("http://{}/ui/#/", agent.http()));
     browser.wait_for_all(
         ".verdict > ul .subject",
         &["e-down on alpha", "c-warning on alpha", "b-degraded on alpha"],

@@ -5,11 +5,19 @@ use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 
 use serde_json::{Value, json};
 
-use super::agent;
 use super::browser::Browser;
-use crate::support::web::{Response, request};
+use super::ui_agent;
+use crate::kit::{Agent, Http as _, needs};
 
 const PREFIX: &str = "/ops/tidings";
+/// The token, which is not ASCII.
+const TOKEN: &str = "s3cr€t";
+
+/// Adds the percent-encoded [`TOKEN`] to a path.
+fn with_token(path: &str) -> String {
+    let separator = if path.contains('?') { '&' } else { '?' };
+    format!("{path}{separator}token=s3cr%E2%82%ACt")
+}
 
 /// Serves an agent below [`PREFIX`] only, with one request on each connection.
 fn proxy(agent: SocketAddr) -> SocketAddr {
@@ -36,24 +44,18 @@ fn proxy(agent: SocketAddr) -> SocketAddr {
     addr
 }
 
-/// Sends a request with the token, which is not ASCII.
-fn call(addr: SocketAddr, method: &str, path: &str, body: &str) -> Response {
-    let separator = if path.contains('?') { '&' } else { '?' };
-    request(addr, method, &format!("{path}{separator}token=s3cr%E2%82%ACt"), body)
-}
-
 #[test]
 fn keys_and_locks_are_managed_with_the_token_behind_a_proxy() {
-    let Some(browser) = Browser::open() else { return };
-    let dir = tempfile::tempdir().unwrap();
-    let (_agent, addr) = agent(dir.path(), "alpha", &["-data-dir=data", "-store", "-http-token=s3cr€t"]);
-    call(addr, "PUT", "/v1/kv/app/a%20b?flags=18446744073709551615", "one\r\ntwo\r\n");
-    browser.load(&format!("http://{}{PREFIX}/ui/#/dc1/kv/app/", proxy(addr)));
+    needs!(CHROMEDRIVER);
+    let browser = Browser::open();
+    let agent = ui_agent("alpha").store().arg(format!("-http-token={TOKEN}")).start();
+    agent.put(&with_token("/v1/kv/app/a%20b?flags=18446744073709551615"), "one\r\ntwo\r\n").send();
+    browser.load(&format!("http://{}{PREFIX}/ui/#/dc1/kv/app/", proxy(agent.http())));
 
     nothing_is_shown_without_the_token(&browser);
-    folders_follow_the_store(&browser, addr);
-    a_key_is_never_overwritten_unseen(&browser, addr);
-    sessions_show_their_locks_and_can_be_ended(&browser, addr);
+    folders_follow_the_store(&browser, &agent);
+    a_key_is_never_overwritten_unseen(&browser, &agent);
+    sessions_show_their_locks_and_can_be_ended(&browser, &agent);
     browser.press("Sign out");
     browser.wait_for_all("main", &[""]);
     assert_eq!(browser.errors(), [Value::Null; 0]);
@@ -64,13 +66,13 @@ fn nothing_is_shown_without_the_token(browser: &Browser) {
     browser.press("Continue");
     browser.wait_for(".token", "The agent “alpha” rejected that token");
     assert_eq!(browser.texts("main"), [""]);
-    browser.write("[name=token]", "s3cr€t");
+    browser.write("[name=token]", TOKEN);
     browser.press("Continue");
 }
 
-fn folders_follow_the_store(browser: &Browser, addr: SocketAddr) {
+fn folders_follow_the_store(browser: &Browser, agent: &Agent) {
     browser.wait_for_all("tbody a", &["a b"]);
-    call(addr, "PUT", "/v1/kv/app/%3Cimg%20src=x%3E", "<script>document.title = 'run'</script>");
+    agent.put(&with_token("/v1/kv/app/%3Cimg%20src=x%3E"), "<script>document.title = 'run'</script>").send();
     browser.wait_for_all("tbody a", &["<img src=x>", "a b"]);
     assert_eq!(browser.run("return document.images.length", &[]), 0);
     browser.write("[name=q]", "IMG");
@@ -82,7 +84,7 @@ fn folders_follow_the_store(browser: &Browser, addr: SocketAddr) {
     browser.write("textarea", "new");
     browser.press("Save");
     browser.wait_for(".heading", "3 bytes");
-    assert_eq!(call(addr, "GET", "/v1/kv/odd?keys", "").json(), json!(["odd/../key"]));
+    assert_eq!(agent.get(&with_token("/v1/kv/odd?keys")).send().json(), json!(["odd/../key"]));
 
     browser.type_keys("/app/a b");
     browser.wait_for("[role=option]", "keyapp/a b");
@@ -90,9 +92,9 @@ fn folders_follow_the_store(browser: &Browser, addr: SocketAddr) {
     browser.wait_for(".heading", "10 bytes");
 }
 
-fn a_key_is_never_overwritten_unseen(browser: &Browser, addr: SocketAddr) {
+fn a_key_is_never_overwritten_unseen(browser: &Browser, agent: &Agent) {
     const KEY: &str = "/v1/kv/app/a%20b";
-    let entry = || call(addr, "GET", KEY, "").json()[0].clone();
+    let entry = || agent.get(&with_token(KEY)).send().json()[0].clone();
     // Lines end as before, and no digit of the flags is lost.
     browser.write("textarea", "one\nthree\n");
     browser.press("Save");
@@ -100,7 +102,7 @@ fn a_key_is_never_overwritten_unseen(browser: &Browser, addr: SocketAddr) {
     assert_eq!((&entry()["Value"], &entry()["Flags"]), (&json!("b25lDQp0aHJlZQ0K"), &json!(u64::MAX)));
 
     browser.write("textarea", "mine");
-    call(addr, "PUT", KEY, "theirs");
+    agent.put(&with_token(KEY), "theirs").send();
     browser.press("Save");
     browser.wait_for(".conflict", "Another client changed this key. Its current value is:theirs");
     browser.wait_for_all(".editor [aria-disabled]", &[]);
@@ -112,30 +114,30 @@ fn a_key_is_never_overwritten_unseen(browser: &Browser, addr: SocketAddr) {
 
     browser.press("Delete");
     browser.wait_for(".heading", "1 entry");
-    assert_eq!(call(addr, "GET", KEY, "").status, 404);
+    agent.get(&with_token(KEY)).send().has_status(404);
 
     for key in ["old/a", "old/b/c", "older"] {
-        assert_eq!(call(addr, "PUT", &format!("/v1/kv/{key}"), "x").status, 200);
+        agent.put(&with_token(&format!("/v1/kv/{key}")), "x").send().ok();
     }
     browser.go("#/kv/old/");
     browser.wait_for(".heading", "2 entries");
     browser.press("Delete folder");
     browser.wait_for("main", "There are no keys here");
-    assert_eq!(call(addr, "GET", "/v1/kv/old?keys", "").json(), serde_json::json!(["older"]));
+    assert_eq!(agent.get(&with_token("/v1/kv/old?keys")).send().json(), serde_json::json!(["older"]));
 }
 
-fn sessions_show_their_locks_and_can_be_ended(browser: &Browser, addr: SocketAddr) {
+fn sessions_show_their_locks_and_can_be_ended(browser: &Browser, agent: &Agent) {
     browser.go("#/sessions");
     browser.wait_for("main", "There are no active sessions");
-    let created = call(addr, "PUT", "/v1/session/create", r#"{"Name":"<b>leader</b>"}"#).json();
+    let created = agent.put(&with_token("/v1/session/create"), r#"{"Name":"<b>leader</b>"}"#).send().json();
     browser.wait_for("tbody tr", "no locks<b>leader</b>");
     let session = created["ID"].as_str().unwrap();
-    assert_eq!(call(addr, "PUT", &format!("/v1/kv/job?acquire={session}"), "").json(), true);
+    assert_eq!(agent.put(&with_token(&format!("/v1/kv/job?acquire={session}")), "").send().json(), true);
     browser.wait_for("tbody tr", "jobsince ");
     browser.wait_for("tbody tr", &format!("<b>leader</b>{session}alpha"));
     browser.write("[name=q]", "another");
     browser.press("Clear filters");
     browser.press("End");
     browser.wait_for(".heading", "0 locks · 0 sessions");
-    assert!(call(addr, "GET", "/v1/kv/job", "").json()[0].get("Session").is_none());
+    assert!(agent.get(&with_token("/v1/kv/job")).send().json()[0].get("Session").is_none());
 }
