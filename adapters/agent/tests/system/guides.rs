@@ -11,17 +11,24 @@
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdin, Command, Stdio};
+use std::process::{Child, ChildStdin, Stdio};
 use std::sync::mpsc::{Receiver, channel};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use std::{fs, thread};
 
 use tempfile::TempDir;
+use tidings_test_support::skip::skipped;
+
+use crate::kit::needs::Need;
+use crate::kit::wait::poll;
+use crate::kit::{Command, PROGRAM, needs};
+
+/// In this machine's own network, the pages would send commands to whatever agent runs there.
+const ISOLATION: Need =
+    Need::Capability("namespaces", "`unshare --net` is not allowed", || isolated().is_some());
 
 /// The longest that a command may take.
-const TIMEOUT: Duration = Duration::from_secs(120);
-/// The longest that a command is repeated because it does not print what is shown.
-const SETTLING: Duration = Duration::from_secs(60);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(120);
 /// Words of commands that a reader ends with Ctrl-C: agents, and examples that are members.
 const ENDLESS: [&str; 3] = ["agent", "embed", "remember"];
 /// Ends the output of each command; its exit status follows.
@@ -58,6 +65,14 @@ struct Step {
     line: usize,
     command: String,
     shown: Vec<String>,
+}
+
+impl Step {
+    /// Describes a command whose output is not as shown.
+    fn mismatch(&self, printed: &str) -> String {
+        let (line, command, shown) = (self.line, &self.command, self.shown.join("\n"));
+        format!("line {line}: $ {command}\n--- shown\n{shown}\n--- printed\n{printed}")
+    }
 }
 
 /// The commands in the `console` blocks of a page.
@@ -105,12 +120,8 @@ fn is_as_shown(shown: &[String], printed: &str) -> bool {
     may_have_more || printed.is_empty()
 }
 
-/// Why a page was not followed to its end.
-enum Halt {
-    /// A program that it needs is not on this machine.
-    Missing(String),
-    Wrong(String),
-}
+/// A page needs a program that is not on this machine. This holds the shell's message.
+struct Missing(String);
 
 /// A shell in a network, and among processes, of its own; all of them end with it.
 struct Terminal {
@@ -129,22 +140,20 @@ impl Terminal {
             let entry = entry.unwrap();
             symlink(entry.path(), dir.path().join(entry.file_name())).unwrap();
         }
-        let programs = Path::new(env!("CARGO_BIN_EXE_tidings")).parent().unwrap();
+        let programs = Path::new(PROGRAM).parent().unwrap();
         let home = dir.path().join("home");
         fs::create_dir_all(home.join("bin")).unwrap();
         // Without a terminal, curl would print its progress.
         fs::write(home.join(".curlrc"), "silent\nshow-error\n").unwrap();
-        symlink(env!("CARGO_BIN_EXE_tidings"), home.join("bin/tidings")).unwrap();
+        symlink(PROGRAM, home.join("bin/tidings")).unwrap();
         fs::write(home.join("bin/cargo"), CARGO).unwrap();
         fs::set_permissions(home.join("bin/cargo"), fs::Permissions::from_mode(0o755)).unwrap();
 
         let path = format!("{}:{}", home.join("bin").display(), std::env::var("PATH").unwrap());
-        let mut command = Command::new(isolated[0]);
-        command.args(&isolated[1..]).args(["bash", "--noprofile", "--norc"]).current_dir(dir.path());
-        // Proxies and addresses of agents in the environment are not the page's.
-        command.env_clear().env("PATH", path).env("HOME", &home).env("PROGRAMS", programs).env("TZ", "UTC");
-        let piped = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
-        let mut shell = piped.spawn().unwrap();
+        let bash = Command::new("bash").line("--noprofile --norc").under(isolated).dir(dir.path());
+        let mut bash = bash.env("PATH", path).env("HOME", &home).env("PROGRAMS", programs).to_std();
+        let mut shell =
+            bash.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
         let (input, output) = (shell.stdin.take().unwrap(), shell.stdout.take().unwrap());
         let (sender, ended) = channel();
         thread::spawn(move || {
@@ -164,17 +173,17 @@ impl Terminal {
     }
 
     /// Runs a command to its end; gives what it printed.
-    fn run(&mut self, command: &str) -> Result<String, Halt> {
+    fn run(&mut self, command: &str) -> Result<String, Missing> {
         writeln!(self.input, "{{ {command}\n}} </dev/null 2>&1; printf '\\x1e%d\\n' $?").unwrap();
-        match self.ended.recv_timeout(TIMEOUT) {
-            Ok((printed, status)) if status == "127" => Err(Halt::Missing(printed)),
+        match self.ended.recv_timeout(COMMAND_TIMEOUT) {
+            Ok((printed, status)) if status == "127" => Err(Missing(printed)),
             Ok((printed, _)) => Ok(printed),
-            Err(_) => Err(Halt::Wrong(format!("it does not end within {TIMEOUT:?}"))),
+            Err(_) => panic!("`{command}` does not end within {COMMAND_TIMEOUT:?}"),
         }
     }
 
     /// Starts what goes on until the page ends, and waits until it has printed what is shown.
-    fn start(&mut self, step: &Step) -> Result<(), Halt> {
+    fn start(&mut self, step: &Step) -> Result<(), Missing> {
         let name = format!("home/{}.log", step.line);
         let mut shown = step.shown.clone();
         if shown.is_empty() {
@@ -184,37 +193,21 @@ impl Terminal {
         shown.push("...".to_owned());
         self.run(&format!("{{ {}\n}} >{name} 2>&1 &", step.command))?;
         let log = self.dir.path().join(name);
-        let begin = Instant::now();
-        loop {
-            let printed = fs::read_to_string(&log).unwrap_or_default();
-            if is_as_shown(&shown, &printed) {
-                return Ok(());
-            }
-            if printed.contains("command not found") {
-                return Err(Halt::Missing(printed));
-            }
-            if begin.elapsed() > SETTLING {
-                return Err(Halt::Wrong(printed));
-            }
-            thread::sleep(Duration::from_millis(20));
-        }
+        poll(|| match fs::read_to_string(&log).unwrap_or_default() {
+            printed if is_as_shown(&shown, &printed) => Ok(Ok(())),
+            printed if printed.contains("command not found") => Ok(Err(Missing(printed))),
+            printed => Err(step.mismatch(&printed)),
+        })
     }
 
-    fn follow(&mut self, step: &Step) -> Result<(), Halt> {
+    fn follow(&mut self, step: &Step) -> Result<(), Missing> {
         if step.command.split_whitespace().any(|word| ENDLESS.contains(&word)) {
             return self.start(step);
         }
-        let begin = Instant::now();
-        loop {
-            let printed = self.run(&step.command)?;
-            if is_as_shown(&step.shown, &printed) {
-                return Ok(());
-            }
-            if begin.elapsed() > SETTLING {
-                return Err(Halt::Wrong(printed));
-            }
-            thread::sleep(Duration::from_millis(50));
-        }
+        poll(|| match self.run(&step.command) {
+            Ok(printed) if !is_as_shown(&step.shown, &printed) => Err(step.mismatch(&printed)),
+            result => Ok(result.map(drop)),
+        })
     }
 }
 
@@ -231,11 +224,9 @@ fn isolated() -> Option<&'static [&'static str]> {
     const AS_ROOT: &[&str] = &["unshare", "--net", "--pid", "--uts", "--fork", "--kill-child"];
     const AS_USER: &[&str] =
         &["unshare", "--user", "--map-root-user", "--net", "--pid", "--uts", "--fork", "--kill-child"];
-    [AS_ROOT, AS_USER].into_iter().find(|words| {
-        let mut command = Command::new(words[0]);
-        let command = command.args(&words[1..]).args(["ip", "link", "set", "lo", "up"]);
-        command.stderr(Stdio::null()).status().is_ok_and(|status| status.success())
-    })
+    [AS_ROOT, AS_USER]
+        .into_iter()
+        .find(|words| Command::new("ip").line("link set lo up").under(*words).works())
 }
 
 /// All pages below a folder that have a `console` block.
@@ -253,53 +244,34 @@ fn pages(folder: &Path, found: &mut Vec<PathBuf>) {
 }
 
 /// Follows a page to its end.
-fn follow(page: &Path, isolated: &[&str], root: &Path) -> Result<(), Halt> {
+fn follow(page: &Path, isolated: &[&str], root: &Path) -> Result<(), Missing> {
     let mut terminal = Terminal::open(isolated, root);
     terminal.run("ip link set lo up && hostname laptop")?;
-    for step in steps(&fs::read_to_string(page).unwrap()) {
-        terminal.follow(&step).map_err(|halt| match halt {
-            Halt::Missing(what) => Halt::Missing(what),
-            Halt::Wrong(printed) => {
-                let (line, command, shown) = (step.line, &step.command, step.shown.join("\n"));
-                Halt::Wrong(format!("line {line}: $ {command}\n--- shown\n{shown}\n--- printed\n{printed}"))
-            }
-        })?;
-    }
-    Ok(())
+    steps(&fs::read_to_string(page).unwrap()).iter().try_for_each(|step| terminal.follow(step))
 }
 
 #[test]
 fn commands_print_what_the_pages_show() {
-    if !crate::support::is_here("ip", "-V", "iproute2") {
-        return;
-    }
-    let Some(isolated) = isolated() else {
-        // In this machine's own network, the pages would send commands to whatever agent runs there.
-        return crate::support::skipped("namespaces", "`unshare --net` is not allowed");
-    };
+    needs!(IP, ISOLATION);
+    let isolated = isolated().unwrap();
     let root = fs::canonicalize(Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")).unwrap();
     let mut found = Vec::new();
     pages(&root, &mut found);
     assert!(found.contains(&root.join("README.md")), "{found:?}");
-    let halts: Vec<(PathBuf, Halt)> = thread::scope(|scope| {
-        let follow = |page: PathBuf| {
-            let root = &root;
-            scope.spawn(move || follow(&page, isolated, root).err().map(|halt| (page, halt)))
-        };
-        let followed: Vec<_> = found.into_iter().map(follow).collect();
-        followed.into_iter().filter_map(|page| page.join().unwrap()).collect()
-    });
-    let mut wrong = String::new();
-    for (page, halt) in halts {
-        let page = page.strip_prefix(&root).unwrap().display();
-        match halt {
-            Halt::Missing(what) => {
-                crate::support::skipped("guide-programs", &format!("{page}: {}", what.trim_end()))
+    thread::scope(|scope| {
+        let root = &root;
+        let readers = Vec::from_iter(found.iter().map(|page| {
+            let name = page.strip_prefix(root).unwrap().display().to_string();
+            // A panic message has the thread's name, so a failure names its page.
+            let thread = thread::Builder::new().name(name.clone());
+            (name, thread.spawn_scoped(scope, move || follow(page, isolated, root)).unwrap())
+        }));
+        for (page, reader) in readers {
+            if let Err(Missing(what)) = reader.join().expect(&page) {
+                skipped("guide-programs", &format!("{page}: {}", what.trim_end()));
             }
-            Halt::Wrong(what) => wrong += &format!("\n{page}, {what}\n"),
         }
-    }
-    assert!(wrong.is_empty(), "{wrong}");
+    });
 }
 
 #[test]
