@@ -1,64 +1,70 @@
 //! Commands that begin before the store or the agent that they need is there.
 
-use crate::support::cluster::agents::Agent;
-use crate::support::cluster::early::command;
-use crate::support::cluster::elsewhere::finds_the_store;
-use crate::support::own_addr;
-use crate::support::web::put;
+use std::time::Instant;
+
+use super::{member, wait_for_store};
+use crate::kit::{Http as _, needs, own_addr, tidings};
 
 const NO_STORE: &str =
     "start one agent in the cluster with -store (501 Not Implemented); retrying for up to 30 s\n";
 const UNAVAILABLE: &str = "Warning: No cluster leader: the store host \"holder\" ";
 
-#[tokio::test]
-async fn commands_that_need_the_store_wait_for_it() {
-    let dir = tempfile::tempdir().unwrap();
-    let other = Agent::start(dir.path(), "other", &[], &[]);
+#[test]
+fn commands_that_need_the_store_wait_for_it() {
+    let other = member("other").start();
     let early = [
-        &["kv", "put", "a", "1"][..],
-        &["kv", "get", "-keys"],
-        &["kv", "import", r#"[{"key":"b","value":""},{"key":"c","value":""}]"#],
-        &["session", "create"],
-        &["session", "list"],
+        "kv put a 1",
+        "kv get -keys",
+        r#"kv import [{"key":"b","value":""},{"key":"c","value":""}]"#,
+        "session create",
+        "session list",
     ]
-    .map(|words| command(other.http, words));
+    .map(|line| other.command(line).merged().spawn());
     early.iter().for_each(|command| command.wait_for(NO_STORE, 1));
-    let mut holder = Agent::start(dir.path(), "holder", &["-store"], &[&other]);
+    let mut holder = member("holder").arg("-store").join(other.gossip()).start();
     for command in early {
-        let (status, printed) = command.end();
-        assert_eq!((status, printed.matches("Warning").count()), (Some(0), 1), "{printed}");
+        let printed = command.end().succeeds().stdout;
+        assert_eq!(printed.matches("Warning").count(), 1, "{printed}");
     }
 
     // A write that needs the key to be new is made once.
-    finds_the_store(&other).await;
+    wait_for_store(&other);
     holder.kill();
-    let new = command(other.http, &["kv", "put", "-cas", "new", "1"]);
+    let new = other.command("kv put -cas new 1").merged().spawn();
     new.wait_for(UNAVAILABLE, 1);
-    holder.come_back();
-    let (status, printed) = new.end();
-    assert!(status == Some(0) && printed.ends_with("Success! Data written to: new\n"), "{printed}");
+    holder.start();
+    let printed = new.end().succeeds().stdout;
+    assert!(printed.ends_with("Success! Data written to: new\n"), "{printed}");
 }
 
-#[tokio::test]
-async fn a_watch_may_begin_before_its_agent_or_store() {
-    let dir = tempfile::tempdir().unwrap();
-    // Its first start determines its address.
-    let mut agent = Agent::start(dir.path(), "alpha", &[], &[]);
+#[test]
+fn a_store_that_never_comes_is_an_error_after_half_a_minute() {
+    needs!(FULL_RUN);
+    let agent = member("alone").start();
+    let begun = Instant::now();
+    let printed = agent.command("kv get a").merged().fails_with(1).stdout;
+    assert!(
+        printed.ends_with("start one agent in the cluster with -store (501 Not Implemented)\n"),
+        "{printed}"
+    );
+    assert!(begun.elapsed().as_secs() >= 25, "{:?}", begun.elapsed());
+}
+
+#[test]
+fn a_watch_may_begin_before_its_agent_or_store() {
+    let mut agent = member("alpha").start();
     agent.kill();
-    let of_store = ["watch", &format!("-store=tidings://{}?token=s3cret", agent.http), "web"];
-    let watches = [command(agent.http, &["watch", "web"]), command(own_addr(), &of_store)];
+    let of_store = tidings(&format!("watch -store=tidings://{}?token=s3cret web", agent.http()))
+        .env("TIDINGS_HTTP_ADDR", own_addr().to_string());
+    let watches = [agent.command("watch web"), of_store].map(|watch| watch.merged().spawn());
     for watch in &watches {
         watch.wait_for("connection refused", 1);
         assert!(!watch.printed().contains("s3cret"), "{}", watch.printed());
     }
-    agent.come_back();
-    assert_eq!(
-        put(agent.http, "/v1/agent/service/register", r#"{"Name":"web","Port":80}"#).await.status,
-        200
-    );
+    agent.start();
+    agent.put("/v1/agent/service/register", r#"{"Name":"web","Port":80}"#).send().ok();
     for watch in watches {
         watch.wait_for("+ alpha/web ", 1);
-        watch.signal("INT");
-        assert_eq!(watch.end().0, Some(0));
+        watch.stop("INT").succeeds();
     }
 }

@@ -5,4 +5,19 @@ mod channel;
 mod early;
 mod elsewhere;
 mod large;
+mod recorded;
+mod released;
 mod threads;
+
+use crate::kit::{Agent, AgentBuilder, Http as _};
+
+/// An agent that keeps its addresses and data across restarts, and quickly rejoins the members that it knew.
+pub(crate) fn member(name: &str) -> AgentBuilder {
+    Agent::named(name).data_dir().fixed_addresses().flags("-retry-interval=1s")
+}
+
+/// Waits until an agent knows which member hosts the store.
+#[track_caller]
+fn wait_for_store(agent: &Agent) {
+    agent.get("/v1/kv/?keys").until(|response| response.status != 501);
+}

@@ -5,27 +5,26 @@ use std::fs;
 use serde_json::json;
 use tokio::task::JoinSet;
 
-use crate::support::cluster::agents::Agent;
-use crate::support::web::put;
+use super::member;
+use crate::kit::Http as _;
 
 #[tokio::test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 async fn transactions_with_many_small_trees_start_few_threads() {
     const CLIENTS: usize = 16;
     const TREES: usize = 128;
-    let dir = tempfile::tempdir().unwrap();
-    let host = Agent::start(dir.path(), "host", &["-store"], &[]);
-    let (http, pid) = (host.http, host.process().id());
+    let host = member("host").arg("-store").start();
+    let pid = host.process().id();
     let threads = move || fs::read_dir(format!("/proc/{pid}/task")).unwrap().count();
-    assert_eq!(put(http, "/v1/kv/tree/leaf", "1").await.status, 200);
-    let read = json!(vec![json!({"KV": {"Verb": "get-tree", "Key": "tree/"}}); TREES]).to_string();
+    host.put("/v1/kv/tree/leaf", "1").await.ok();
+    let read = host.put("/v1/txn", json!(vec![json!({"KV": {"Verb": "get-tree", "Key": "tree/"}}); TREES]));
 
     let (before, mut clients) = (threads(), JoinSet::new());
     for read in vec![read; CLIENTS] {
         clients.spawn(async move {
             let mut peak = 0;
             for _ in 0..10 {
-                let response = put(http, "/v1/txn", &read).await.json();
+                let response = read.clone().await.json();
                 assert_eq!(response["Results"].as_array().unwrap().len(), TREES);
                 peak = peak.max(threads());
             }
