@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::Path;
 
-use super::failed_start;
-use crate::support::replicated::Cluster;
+use super::Replicas;
+use crate::kit::{Agent, Http as _};
 
 const STORED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored");
 
@@ -33,7 +33,8 @@ fn an_agent_does_not_start_with_invalid_settings_or_a_replica_as_a_single_store(
         ),
     ] {
         for flags in [flags.to_owned(), format!("{flags} -check-config")] {
-            let output = failed_start(dir.path(), &flags);
+            let agent = Agent::named("a").without("-node -profile -http-addr").fixed_addresses().dir(&dir);
+            let output = agent.flags(&flags).spawn().end().fails_with(1).stdout;
             assert!(output.contains(expected) && !output.contains("c2VjcmV0"), "{flags}: {output}");
         }
     }
@@ -42,22 +43,22 @@ fn an_agent_does_not_start_with_invalid_settings_or_a_replica_as_a_single_store(
     }
 }
 
-#[tokio::test]
-async fn the_files_of_this_version_are_read_completely() {
-    let mut cluster = Cluster::new(tempfile::tempdir().unwrap(), &[], "");
+#[test]
+fn the_files_of_this_version_are_read_completely() {
+    let mut cluster = Replicas::client_only();
     cluster.status_is(1, "This agent knows of no store");
     for node in ["a", "b"] {
-        fs::create_dir(cluster.path().join(node)).unwrap();
+        fs::create_dir(cluster.dir().join(node)).unwrap();
         for name in ["store.log", "replica.log"] {
             fs::copy(
                 Path::new(STORED).join("replica").join(node).join(name),
-                cluster.path().join(node).join(name),
+                cluster.dir().join(node).join(name),
             )
             .unwrap();
         }
-        cluster.start(node, &["-store=3"]);
+        cluster.start(node, "-store=3");
     }
     let expected = fs::read_to_string(Path::new(STORED).join("replica/keys.json")).unwrap();
-    assert_eq!(cluster.call(&cluster.client, "GET", "/v1/kv/?recurse", "").await.text(), expected);
+    assert_eq!(cluster.client().get("/v1/kv/?recurse").until_served().text(), expected);
     cluster.status_is(2, "it can lose 0 of its 3 voters");
 }

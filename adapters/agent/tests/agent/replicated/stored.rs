@@ -7,11 +7,10 @@ use serde_json::Value;
 use tempfile::TempDir;
 use tidings_core::log;
 use tidings_core::store::log::{Run, decode_runs};
-use tidings_test_support::wait::until_async;
 
-use crate::support::cluster::agents::Agent;
-use crate::support::replicated::Cluster;
-use crate::support::web::{get, send_bytes};
+use super::Replicas;
+use crate::cluster::member;
+use crate::kit::Http as _;
 
 const STORED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored");
 
@@ -30,108 +29,106 @@ fn recorded(release: &str, name: &str) -> Value {
     serde_json::from_slice(&fs::read(format!("{STORED}/{release}/answers/{name}.json")).unwrap()).unwrap()
 }
 
-#[tokio::test]
-async fn replicas_serve_the_store_and_restore_the_backup_of_0_3_0() {
-    serve_the_store_and_restore_the_backup("0.3.0").await;
+#[test]
+fn replicas_serve_the_store_and_restore_the_backup_of_0_3_0() {
+    serve_the_store_and_restore_the_backup("0.3.0");
 }
 
-#[tokio::test]
-async fn replicas_serve_the_store_and_restore_the_backup_of_0_4_0() {
-    serve_the_store_and_restore_the_backup("0.4.0").await;
+#[test]
+fn replicas_serve_the_store_and_restore_the_backup_of_0_4_0() {
+    serve_the_store_and_restore_the_backup("0.4.0");
 }
 
-#[tokio::test]
-async fn replicas_serve_the_store_and_restore_the_backup_of_0_5_0() {
-    serve_the_store_and_restore_the_backup("0.5.0").await;
+#[test]
+fn replicas_serve_the_store_and_restore_the_backup_of_0_5_0() {
+    serve_the_store_and_restore_the_backup("0.5.0");
 }
 
-#[tokio::test]
-async fn replicas_serve_the_store_and_restore_the_backup_of_0_6_0() {
-    serve_the_store_and_restore_the_backup("0.6.0").await;
+#[test]
+fn replicas_serve_the_store_and_restore_the_backup_of_0_6_0() {
+    serve_the_store_and_restore_the_backup("0.6.0");
 }
 
-#[tokio::test]
-async fn a_replica_takes_back_a_rename_that_0_6_0_did_not_finish() {
+#[test]
+fn a_replica_takes_back_a_rename_that_0_6_0_did_not_finish() {
     // `a` has accepted the name `d`. Without `b`, `c` gets its name back only by withdrawing that claim.
-    let mut cluster = Cluster::new(copy_of("0.6.0/renaming", &["a", "c"]), &[], "");
-    ["a", "c"].iter().for_each(|name| cluster.start(name, &["-store=3"]));
-    cluster.put("app/name", "changed").await;
+    let mut cluster = Replicas::new(copy_of("0.6.0/renaming", &["a", "c"]), member("client"));
+    ["a", "c"].iter().for_each(|name| cluster.start(name, "-store=3"));
+    cluster.write_key("app/name", "changed");
 }
 
-#[tokio::test]
-async fn replicas_remember_a_rename_and_the_autopilot_setting_of_0_5_0() {
-    remember_a_rename_and_the_autopilot_setting("0.5.0").await;
+#[test]
+fn replicas_remember_a_rename_and_the_autopilot_setting_of_0_5_0() {
+    remember_a_rename_and_the_autopilot_setting("0.5.0");
 }
 
-#[tokio::test]
-async fn replicas_remember_a_rename_and_the_autopilot_setting_of_0_6_0() {
-    remember_a_rename_and_the_autopilot_setting("0.6.0").await;
+#[test]
+fn replicas_remember_a_rename_and_the_autopilot_setting_of_0_6_0() {
+    remember_a_rename_and_the_autopilot_setting("0.6.0");
 }
 
-async fn remember_a_rename_and_the_autopilot_setting(release: &str) {
+fn remember_a_rename_and_the_autopilot_setting(release: &str) {
     // Without `b`, the new name of `c` could not be accepted again.
-    let mut cluster = Cluster::new(copy_of(release, &["a", "c"]), &[], "");
-    ["a", "c"].iter().for_each(|name| cluster.start(name, &["-store=3"]));
-    cluster.put("app/name", "changed").await;
-    let autopilot = cluster.call(&cluster.client, "GET", "/v1/operator/autopilot/configuration", "").await;
+    let mut cluster = Replicas::new(copy_of(release, &["a", "c"]), member("client"));
+    ["a", "c"].iter().for_each(|name| cluster.start(name, "-store=3"));
+    cluster.write_key("app/name", "changed");
+    let autopilot = cluster.client().get("/v1/operator/autopilot/configuration").until_served();
     assert_eq!(autopilot.json()["CleanupDeadServers"], false);
 }
 
-async fn serve_the_store_and_restore_the_backup(release: &str) {
-    let mut cluster = Cluster::new(copy_of(release, &["a", "b", "c", "other"]), &[], "");
-    cluster.start("other", &[]);
-    ["a", "b", "c"].iter().for_each(|name| cluster.start(name, &["-store=3"]));
+fn serve_the_store_and_restore_the_backup(release: &str) {
+    let mut cluster = Replicas::new(copy_of(release, &["a", "b", "c", "other"]), member("client"));
+    cluster.start("other", "");
+    ["a", "b", "c"].iter().for_each(|name| cluster.start(name, "-store=3"));
     cluster.healthy();
     for (path, name) in [("/v1/kv/?recurse", "keys"), ("/v1/session/list", "sessions")] {
-        assert_eq!(cluster.call(&cluster.client, "GET", path, "").await.json(), recorded(release, name));
+        assert_eq!(cluster.client().get(path).until_served().json(), recorded(release, name));
     }
-    let has_queries =
-        async || get(cluster.client.http, "/v1/query").await.json() == recorded(release, "queries");
-    until_async("the queries arrive from the store", has_queries).await;
+    cluster.client().get("/v1/query").until(|response| response.json() == recorded(release, "queries"));
 
-    cluster.put("app/name", "changed").await;
+    cluster.write_key("app/name", "changed");
     let backup = fs::read(format!("{STORED}/{release}/backup.snap")).unwrap();
-    let restored = send_bytes(cluster.client.http, "PUT", "/v1/snapshot", &[], &backup).await;
-    assert_eq!((restored.status, cluster.get("app/name").await.as_str()), (200, "shop"));
+    cluster.client().put("/v1/snapshot", backup).send().ok();
+    assert_eq!(cluster.read_key("app/name"), "shop");
 }
 
-#[tokio::test]
-async fn an_agent_remembers_the_store_queries_and_checks_of_0_3_0() {
-    remember_the_store_queries_and_checks("0.3.0").await;
+#[test]
+fn an_agent_remembers_the_store_queries_and_checks_of_0_3_0() {
+    remember_the_store_queries_and_checks("0.3.0");
 }
 
-#[tokio::test]
-async fn an_agent_remembers_the_store_queries_and_checks_of_0_4_0() {
-    remember_the_store_queries_and_checks("0.4.0").await;
+#[test]
+fn an_agent_remembers_the_store_queries_and_checks_of_0_4_0() {
+    remember_the_store_queries_and_checks("0.4.0");
 }
 
-#[tokio::test]
-async fn an_agent_remembers_the_store_queries_and_checks_of_0_5_0() {
-    remember_the_store_queries_and_checks("0.5.0").await;
+#[test]
+fn an_agent_remembers_the_store_queries_and_checks_of_0_5_0() {
+    remember_the_store_queries_and_checks("0.5.0");
 }
 
-#[tokio::test]
-async fn an_agent_remembers_the_store_queries_and_checks_of_0_6_0() {
-    remember_the_store_queries_and_checks("0.6.0").await;
+#[test]
+fn an_agent_remembers_the_store_queries_and_checks_of_0_6_0() {
+    remember_the_store_queries_and_checks("0.6.0");
 }
 
-async fn remember_the_store_queries_and_checks(release: &str) {
+fn remember_the_store_queries_and_checks(release: &str) {
     let dir = copy_of(release, &["other"]);
-    let agent = Agent::start(dir.path(), "other", &[], &[]);
-    assert_eq!(get(agent.http, "/v1/query").await.json(), recorded(release, "queries"));
-    assert_eq!(get(agent.http, "/v1/kv/app/name").await.status, 500, "501 would mean that there is no store");
-    let checks = get(agent.http, "/v1/agent/checks").await.json();
+    let agent = member("other").dir(&dir).start();
+    assert_eq!(agent.get("/v1/query").send().json(), recorded(release, "queries"));
+    assert_eq!(agent.get("/v1/kv/app/name").send().status, 500, "501 would mean that there is no store");
+    let checks = agent.get("/v1/agent/checks").send().json();
     assert_eq!([&checks["udp"]["Type"], &checks["tls"]["Type"]], ["udp", "tcp"]);
-    let services = get(agent.http, "/v1/agent/services").await.json();
+    let services = agent.get("/v1/agent/services").send().json();
     assert_eq!(services["web"]["Port"], 443);
     assert!(services.get("from-file").is_none(), "its file is not configured");
 }
 
-#[tokio::test]
-async fn a_service_that_a_client_registered_with_0_4_0_outlives_an_identical_definition_in_a_file() {
+#[test]
+fn a_service_that_a_client_registered_with_0_4_0_outlives_an_identical_definition_in_a_file() {
     let dir = copy_of("0.4.0", &["other"]);
-    let agent = Agent::start(dir.path(), "other", &[], &[]);
-    let services = get(agent.http, "/v1/agent/services").await.json();
+    let agent = member("other").dir(&dir).start();
+    let services = agent.get("/v1/agent/services").send().json();
     assert_eq!(Vec::from_iter(services.as_object().unwrap().keys()), ["from-both", "web"]);
 }
 
