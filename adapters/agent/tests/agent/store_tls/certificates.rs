@@ -13,17 +13,13 @@ use rustls::pki_types::pem::PemObject as _;
 use serde_json::{Value, json};
 use yasna::models::ObjectIdentifier;
 
-use super::{CA, CLIENT, SERVER, configure, create_certificates, run, settings};
+use super::{CA, CLIENT, SERVER, configure, create_certificates, settings};
+use crate::kit::{Output, tidings};
 
 /// Checks the configuration of a store host.
-fn check(dir: &Path, settings: &Value) -> Result<String, String> {
-    run(
-        dir,
-        &format!(
-            "agent -check-config -bind=127.0.0.1 -store -data-dir=data {}",
-            configure(dir, "agent", settings)
-        ),
-    )
+fn check(dir: &Path, settings: &Value) -> Output {
+    let command = tidings("agent -check-config -bind=127.0.0.1 -store -data-dir=data");
+    command.arg(configure(dir, "agent", settings)).dir(dir).merged().run()
 }
 
 #[test]
@@ -31,12 +27,12 @@ fn the_commands_number_their_files_and_never_replace_one() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
     create_certificates(dir);
-    run(dir, "tls ca create -domain=example -name-constraint").unwrap();
+    tidings("tls ca create -domain=example -name-constraint").dir(dir).succeeds();
     for (flags, stem) in
         [("-server", "dc1-server-consul-1"), ("-cli -dc=fra -domain=example", "fra-cli-example-0")]
     {
-        let printed = run(dir, &format!("tls cert create {flags}")).unwrap();
-        assert!(printed.contains(&format!("==> Saved {stem}.pem\n==> Saved {stem}-key.pem\n")), "{printed}");
+        let output = tidings("tls cert create").line(flags).dir(dir).merged().succeeds();
+        output.stdout_has(&format!("==> Saved {stem}.pem\n==> Saved {stem}-key.pem\n"));
         assert_eq!(
             dir.join(format!("{stem}-key.pem")).metadata().unwrap().permissions().mode() & 0o777,
             0o600
@@ -61,8 +57,7 @@ fn the_commands_number_their_files_and_never_replace_one() {
         ),
         ("cert create -server -domain=example -additional-dnsname=other.org", "NameConstraint"),
     ] {
-        let error = run(dir, &format!("tls {words}")).unwrap_err();
-        assert!(error.contains(expected), "{words}: {error}");
+        tidings("tls").line(words).dir(dir).merged().fails_with(1).stdout_has(expected);
     }
     assert_eq!(dir.read_dir().unwrap().count(), files);
 }
@@ -71,7 +66,7 @@ fn the_commands_number_their_files_and_never_replace_one() {
 fn incomplete_settings_are_rejected() {
     let dir = tempfile::tempdir().unwrap();
     create_certificates(dir.path());
-    check(dir.path(), &settings("require", CA, SERVER)).unwrap();
+    check(dir.path(), &settings("require", CA, SERVER)).succeeds();
     for (settings, expected) in [
         (settings("", CA, SERVER), "need 'store_tls'"),
         (settings("required", CA, SERVER), "must be off, accept, prefer or require"),
@@ -80,8 +75,7 @@ fn incomplete_settings_are_rejected() {
         (settings("accept", CA, CLIENT), "not for the name server.dc1.consul"),
         (json!({"store_tls": "off", "store_tls_require_client_cert": true}), "needs store_tls = \"require\""),
     ] {
-        let error = check(dir.path(), &settings).unwrap_err();
-        assert!(error.contains(expected), "{settings}: {error}");
+        check(dir.path(), &settings).fails_with(1).stdout_has(expected);
     }
 }
 
@@ -133,11 +127,9 @@ fn every_certificate_of_a_chain_must_be_valid() {
         {
             fs::write(dir.path().join(file), text).unwrap();
         }
-        match (check(dir.path(), &settings("require", CA, "own")), expected) {
-            (Ok(_), None) => {}
-            (Err(error), Some(expected)) if error.contains(expected) => {}
-            other => panic!("certificate {position}: {other:?}"),
-        }
+        let output = check(dir.path(), &settings("require", CA, "own"));
+        assert_eq!(output.is_success(), expected.is_none(), "certificate {position}: {output}");
+        output.stdout_has(expected.unwrap_or_default());
     }
 }
 
@@ -167,8 +159,8 @@ fn only_the_certificates_on_the_path_count_toward_its_length() {
         for (file, text) in [(CA, pem(&(0, 0))), ("own.pem", own), ("own-key.pem", keys[4].serialize_pem())] {
             fs::write(dir.path().join(file), text).unwrap();
         }
-        let result = check(dir.path(), &settings("require", CA, "own"));
-        assert_eq!(result.is_ok(), is_valid, "{length}, {chain:?}: {result:?}");
+        let output = check(dir.path(), &settings("require", CA, "own"));
+        assert_eq!(output.is_success(), is_valid, "{length}, {chain:?}: {output}");
     }
 }
 
@@ -185,7 +177,7 @@ fn an_unsupported_algorithm_is_named() {
         for (from, to) in [("roots", CA), (case, "own.pem"), ("key", "own-key.pem")] {
             fs::copy(fixtures.join(format!("{from}.pem")), dir.path().join(to)).unwrap();
         }
-        let error = check(dir.path(), &settings("require", CA, "own")).unwrap_err();
+        let error = check(dir.path(), &settings("require", CA, "own")).fails_with(1).stdout;
         assert!(error.lines().any(|line| line.contains(expected) && line.len() < 250), "{case}: {error}");
     }
 }
@@ -247,9 +239,8 @@ fn consul_mode_translates_what_keeps_the_protection() {
         fs::write(dir.join("consul.hcl"), &consul).unwrap();
         fs::write(dir.join("overlay.hcl"), format!("accept_gossip_encryption = true\n{overlay}")).unwrap();
         let flags = format!("-bind=127.0.0.1 -encrypt={} -data-dir={data}", super::GOSSIP_KEY);
-        let printed =
-            run(dir, &format!("migrate config -config-file=consul.hcl -consul-overlay=overlay.hcl {flags}"))
-                .unwrap();
+        let migrate = tidings("migrate config -config-file=consul.hcl -consul-overlay=overlay.hcl");
+        let printed = migrate.line(&flags).dir(dir).succeeds().stdout;
         let ours: Value = serde_json::Deserializer::from_str(&printed).into_iter().next().unwrap().unwrap();
         assert_eq!(
             json!([ours["store_tls"], ours["store_tls_require_client_cert"]]),

@@ -20,14 +20,15 @@ use tidings_agent_web::request::Request;
 use tidings_agent_web::tls::identity::AgentIdentity;
 use tidings_core::Config;
 use tidings_core::registry::REPLICA_PROPERTY;
-use tidings_test_support::wait::poll_async;
 use tidings_tokio::{Handle, MemberRequest, Options};
 
-use super::{CA, CLIENT, SERVER, call, configure, settings, start};
-use crate::support::access::hash;
-use crate::support::replicated::Cluster;
+use super::{CA, CLIENT, SERVER, configure, settings, start};
+use crate::kit::Http as _;
+use crate::kit::access::hash;
+use crate::kit::wait::poll_async;
+use crate::replicated::Replicas;
 
-const TIMEOUT: Duration = Duration::from_secs(20);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 const FALSE_STORE: &str = "00000000-0000-4000-8000-000000000000";
 
 /// How the impostor responds to a TLS hello.
@@ -47,9 +48,9 @@ struct Impostor {
     received: Arc<Mutex<Vec<String>>>,
 }
 
-fn identity(cluster: &Cluster, certificate: &str) -> AgentIdentity {
-    let [cert, key] = ["", "-key"].map(|it| cluster.path().join(format!("{certificate}{it}.pem")));
-    AgentIdentity::read(&cluster.path().join(CA), Some((&cert, &key)), "server.dc1.consul").unwrap()
+fn identity(cluster: &Replicas, certificate: &str) -> AgentIdentity {
+    let [cert, key] = ["", "-key"].map(|it| cluster.dir().join(format!("{certificate}{it}.pem")));
+    AgentIdentity::read(&cluster.dir().join(CA), Some((&cert, &key)), "server.dc1.consul").unwrap()
 }
 
 /// Feeds records to a connection. Returns what they held, and the records to send.
@@ -73,7 +74,7 @@ fn request(method: Method, path: &str, body: &[u8]) -> Bytes {
 }
 
 impl Impostor {
-    async fn join(cluster: &Cluster, name: &str, trick: Trick) -> Impostor {
+    async fn join(cluster: &Replicas, name: &str, trick: Trick) -> Impostor {
         let mut config = Config::local(name, "127.0.0.1:0".parse().unwrap());
         config.security.keys = vec![b"0123456789abcdef"[..].into()];
         let ((sender, mut requests), mut options) = (tokio::sync::mpsc::channel(64), Options::default());
@@ -94,7 +95,7 @@ impl Impostor {
                     Trick::Relay => {
                         _ = tokio::spawn(async move {
                             let (mut server, mut client) =
-                                (node.open_channel("a", body, TIMEOUT).await.ok()?, reply.upgrade());
+                                (node.open_channel("a", body, REQUEST_TIMEOUT).await.ok()?, reply.upgrade());
                             loop {
                                 tokio::select! {
                                     part = server.next() => part.ok()?.into_iter().for_each(|part| client.write(part)),
@@ -121,7 +122,7 @@ impl Impostor {
                 }
             }
         });
-        impostor.node.join(vec![cluster.client.gossip.clone()], false).await.unwrap();
+        impostor.node.join(vec![cluster.client().gossip().to_string()], false).await.unwrap();
         impostor
     }
 
@@ -189,18 +190,13 @@ fn with_acls(certificate: &str) -> Value {
 }
 
 /// Waits until every agent has tried to verify every impostor, and then uses the store through each.
-async fn assert_real_store_is_used(cluster: &Cluster, impostors: &[Impostor]) {
-    for agent in cluster.replicas.iter().map(|(_, agent)| agent).chain([&cluster.client]) {
-        poll_async(async || {
-            let printed = agent.process().printed();
-            let is_rejected = |it: &Impostor| {
-                printed.contains(&format!("Cannot verify that \"{}\"", it.node.config().name))
-            };
-            if impostors.iter().all(is_rejected) { Ok(()) } else { Err(printed) }
-        })
-        .await;
-        assert_eq!(call(agent, "GET", "/v1/kv/secret?raw", "").await.text(), "true value");
-        assert_eq!(cluster.call(agent, "PUT", "/v1/kv/other", "").await.json(), true);
+async fn assert_real_store_is_used(cluster: &Replicas, impostors: &[Impostor]) {
+    for agent in cluster.others().iter().chain([cluster.client()]) {
+        for impostor in impostors {
+            agent.wait_for(&format!("Cannot verify that \"{}\"", impostor.node.config().name), 1);
+        }
+        assert_eq!(agent.get("/v1/kv/secret?raw").await.text(), "true value");
+        assert_eq!(agent.put("/v1/kv/other", "").until_served().json(), true);
     }
     for impostor in impostors {
         assert_eq!(*impostor.received.lock().unwrap(), [""; 0], "{}", impostor.node.config().name);
@@ -212,19 +208,20 @@ const TRICKS: [Trick; 3] = [Trick::Certificate(CLIENT), Trick::Refuse, Trick::Re
 #[tokio::test(flavor = "multi_thread")]
 async fn false_store_hosts_receive_nothing_and_cause_no_outage() {
     let (mut cluster, mut impostors) = (start(false, with_acls), Vec::new());
-    cluster.put("secret", "true value").await;
+    cluster.write_key("secret", "true value");
     for (number, trick) in TRICKS.into_iter().enumerate() {
         impostors.push(Impostor::join(&cluster, &format!("host-{number}"), trick).await);
         impostors[number].pose_as_host().await;
     }
     assert_real_store_is_used(&cluster, &impostors).await;
     // Nor do they get anything while the real host is down.
-    cluster.agent("a").stop("TERM");
-    assert_eq!(call(&cluster.client, "PUT", "/v1/kv/secret", "false value").await.status, 500);
-    cluster.agent("a").come_back();
+    cluster["a"].stop("TERM");
+    cluster.client().put("/v1/kv/secret", "false value").await.has_status(500);
+    cluster["a"].start();
     assert_real_store_is_used(&cluster, &impostors).await;
     impostors[0].wait_until_the_store_is_in_use().await;
-    cluster.start("newcomer", &[&configure(cluster.path(), "newcomer", &with_acls(CLIENT))]);
+    let flag = configure(cluster.dir(), "newcomer", &with_acls(CLIENT));
+    cluster.start("newcomer", &flag);
     assert_real_store_is_used(&cluster, &impostors).await;
 
     // The same impostor does receive requests if it has a server's certificate.
@@ -236,7 +233,7 @@ async fn false_store_hosts_receive_nothing_and_cause_no_outage() {
 #[tokio::test(flavor = "multi_thread")]
 async fn false_leaders_and_spares_receive_nothing_even_when_a_voter_is_missing() {
     let (mut cluster, mut impostors) = (start(true, with_acls), Vec::new());
-    cluster.put("secret", "true value").await;
+    cluster.write_key("secret", "true value");
     let leader = cluster.healthy();
     for (number, trick) in TRICKS.into_iter().enumerate() {
         for role in ["host", "leader", "spare"] {
@@ -252,12 +249,12 @@ async fn false_leaders_and_spares_receive_nothing_even_when_a_voter_is_missing()
     assert_real_store_is_used(&cluster, &impostors).await;
 
     // A client cannot send Raft messages either, with or without TLS.
-    let own = ["", "-key"].map(|it| cluster.path().join(format!("{CLIENT}{it}.pem")));
+    let own = ["", "-key"].map(|it| cluster.dir().join(format!("{CLIENT}{it}.pem")));
     for (mode, expected) in
         [(Mode::Off, "it requires TLS"), (Mode::Require, "not for the name server.dc1.consul")]
     {
         let (ca_file, server_name, tls) =
-            (cluster.path().join(CA), "server.dc1.consul".into(), StoreTls::default());
+            (cluster.dir().join(CA), "server.dc1.consul".into(), StoreTls::default());
         let config = TlsConfig {
             mode: Some(mode),
             ca_file,
@@ -267,23 +264,22 @@ async fn false_leaders_and_spares_receive_nothing_even_when_a_voter_is_missing()
         };
         tls.install(config.load().unwrap());
         let error = tls
-            .ask(&impostors[0].node, &leader, request(Method::PUT, STREAM_PATH, b""), TIMEOUT)
+            .ask(&impostors[0].node, &leader, request(Method::PUT, STREAM_PATH, b""), REQUEST_TIMEOUT)
             .await
             .unwrap_err();
         assert!(error.to_string().contains(expected), "{error}");
     }
 
     // The false leaders get their chance in an election, and the false spares when a voter leaves.
-    cluster.agent(&leader).kill();
-    cluster.put("after", "failover").await;
-    cluster.agent(&leader).come_back();
-    cluster.start("z", &[&configure(cluster.path(), "z", &with_acls(SERVER)), "-store=3"]);
+    cluster[leader.as_str()].kill();
+    cluster.write_key("after", "failover");
+    cluster[leader.as_str()].start();
+    let flag = configure(cluster.dir(), "z", &with_acls(SERVER));
+    cluster.start("z", &format!("{flag} -store=3"));
     assert_real_store_is_used(&cluster, &impostors).await;
     cluster.healthy();
-    let leave = format!("leave -http-addr={}", cluster.agent("c").http);
-    let (code, printed) = cluster.run(&leave);
-    assert_eq!(code, 0, "{printed}");
-    cluster.replicas.retain(|(name, _)| name != "c");
+    cluster.command(&format!("leave -http-addr={}", cluster["c"].http())).succeeds();
+    cluster.agents.retain(|agent| agent.name != "c");
     let status = cluster.status_is(0, "can lose 1");
     assert!(status.contains("\nz ") && !status.contains("\nspare-"), "{status}");
     assert!(status.contains("Note: spare-0 claims to be a server"), "{status}");
@@ -298,7 +294,7 @@ async fn without_required_tls_a_false_leader_receives_requests() {
     impostor.pose_as_leader(&cluster.healthy()).await;
     let read = async {
         loop {
-            call(&cluster.client, "GET", "/v1/kv/secret", "").await;
+            cluster.client().get("/v1/kv/secret").await;
         }
     };
     tokio::select! {
@@ -318,7 +314,7 @@ async fn random_messages_inside_and_outside_tls_do_no_harm() {
             ClientConnection::new(Arc::clone(&identity.client), identity.authorities.server_name().clone());
         let mut connection = client.unwrap().into();
         let hello = request(Method::PUT, tls::PATH, &exchange(&mut connection, &[]).1);
-        let mut channel = impostor.node.open_channel("a", hello, TIMEOUT).await.unwrap();
+        let mut channel = impostor.node.open_channel("a", hello, REQUEST_TIMEOUT).await.unwrap();
         while connection.is_handshaking() {
             if let Some(part) = channel.next().await.unwrap() {
                 channel.write(exchange(&mut connection, &part).1);
@@ -334,6 +330,6 @@ async fn random_messages_inside_and_outside_tls_do_no_harm() {
         // It closes the channel, or denies the request.
         while let Ok(None) = channel.next().await {}
     }
-    cluster.put("key", "value").await;
-    assert!(!cluster.replicas[0].1.process().printed().contains("panicked"));
+    cluster.write_key("key", "value");
+    assert!(!cluster["a"].printed().contains("panicked"));
 }

@@ -7,34 +7,24 @@ mod rollout;
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use serde_json::{Value, json};
 
-use crate::support::cluster::agents::Agent;
-use crate::support::replicated::{Cluster, TIDINGS};
-use crate::support::web::{Response, send};
+use crate::cluster::member;
+use crate::kit::access::{OPERATOR, secret};
+use crate::kit::{Agent, Http as _, Request, tidings};
+use crate::replicated::{REPLICAS, Replicas};
 
 const GOSSIP_KEY: &str = "MDEyMzQ1Njc4OWFiY2RlZg==";
-/// The secret for `access::hash("operator")`.
-const TOKEN: &str = "the-secret-of-operator-for-tests";
 pub(crate) const CA: &str = "consul-agent-ca.pem";
 pub(crate) const SERVER: &str = "dc1-server-consul-0";
 const CLIENT: &str = "dc1-client-consul-0";
-const REPLICAS: [&str; 3] = ["a", "b", "c"];
-
-/// Returns everything that the command has printed.
-fn run(dir: &Path, words: &str) -> Result<String, String> {
-    let output = Command::new(TIDINGS).args(words.split(' ')).current_dir(dir).output().unwrap();
-    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    if output.status.success() { Ok(text) } else { Err(text) }
-}
 
 /// Creates [`CA`], [`SERVER`] and [`CLIENT`].
 pub(crate) fn create_certificates(dir: &Path) {
     fs::create_dir_all(dir).unwrap();
-    for words in ["tls ca create", "tls cert create -server", "tls cert create -client"] {
-        run(dir, words).unwrap();
+    for line in ["tls ca create", "tls cert create -server", "tls cert create -client"] {
+        tidings(line).dir(dir).succeeds();
     }
 }
 
@@ -62,33 +52,28 @@ pub(crate) fn settings(mode: &str, ca: &str, certificate: &str) -> Value {
 }
 
 /// Writes an agent's configuration, and returns the flag for it.
-pub(crate) fn configure(dir: &Path, name: &str, settings: &Value) -> String {
+fn configure(dir: &Path, name: &str, settings: &Value) -> String {
     fs::write(dir.join(format!("{name}.json")), settings.to_string()).unwrap();
     format!("-config-file={name}.json")
 }
 
 /// Starts a client and three replicas, or else the store host `a`. `settings_for` gets the agent's certificate.
-fn start(is_replicated: bool, settings_for: impl Fn(&str) -> Value) -> Cluster {
+fn start(is_replicated: bool, settings_for: impl Fn(&str) -> Value) -> Replicas {
     let dir = tempfile::tempdir().unwrap();
     create_certificates(dir.path());
     let flag = configure(dir.path(), "client", &settings_for(CLIENT));
-    let mut cluster = Cluster::new(dir, &[&flag], TOKEN);
-    cluster.common.remove(0);
-    for name in &REPLICAS[..if is_replicated { 3 } else { 1 }] {
-        let flag = configure(cluster.path(), name, &settings_for(SERVER));
-        cluster.start(name, &[&flag, if is_replicated { "-store=3" } else { "-store" }]);
+    let mut cluster = Replicas::new(dir, member("client").arg(flag).token(&secret(OPERATOR)));
+    let (names, store) = if is_replicated { (&REPLICAS[..], "-store=3") } else { (&REPLICAS[..1], "-store") };
+    for name in names {
+        let flag = configure(cluster.dir(), name, &settings_for(SERVER));
+        cluster.start(name, &format!("{flag} {store}"));
     }
     cluster.status_is(0, if is_replicated { "can lose 1" } else { "" });
     cluster
 }
 
-/// Unlike [`Cluster::call`], this does not retry.
-async fn call(agent: &Agent, method: &str, path: &str, body: &str) -> Response {
-    send(agent.http, method, path, &[("X-Consul-Token", TOKEN)], body).await
-}
-
-async fn reload(dir: &Path, name: &str, agent: &Agent, settings: &Value) -> Result<(), String> {
-    configure(dir, name, settings);
-    let response = call(agent, "PUT", "/v1/agent/reload", "").await;
-    if response.status == 200 { Ok(()) } else { Err(response.text()) }
+/// Replaces an agent's configuration, and returns the request that reloads it.
+fn reconfigure(agent: &Agent, settings: &Value) -> Request {
+    configure(agent.dir(), &agent.name, settings);
+    agent.put("/v1/agent/reload", "")
 }

@@ -3,11 +3,9 @@
 use std::fs;
 use std::os::unix::fs::symlink;
 
-use tidings_test_support::wait::until;
-
-use super::{CA, SERVER, configure, create_certificates, run, settings};
-use crate::support::start_alpha;
-use crate::support::web::request;
+use super::{CA, SERVER, create_certificates, settings};
+use crate::kit::wait::until;
+use crate::kit::{Agent, Http as _, tidings};
 
 #[test]
 fn renewed_certificates_take_effect_without_a_signal() {
@@ -22,27 +20,22 @@ fn renewed_certificates_take_effect_without_a_signal() {
         )
         .unwrap();
     };
-    [100, 200]
-        .iter()
-        .for_each(|days| _ = run(&second, &format!("tls cert create -server -days={days}")).unwrap());
+    for days in [100, 200] {
+        tidings(&format!("tls cert create -server -days={days}")).dir(&second).succeeds();
+    }
     [".pem", "-key.pem"].iter().for_each(|suffix| install(1, suffix));
     symlink("first", dir.join("..data")).unwrap();
     let mut config = settings("require", &format!("..data/{CA}"), &format!("..data/{SERVER}"));
     config["auto_reload_config"] = true.into();
-    let agent = start_alpha(
-        dir,
-        &[&configure(dir, "a", &config), "-store", "-data-dir=data", "-http-addr=127.0.0.1:0"],
-    );
-    agent.wait_for("Log data will now stream", 1);
-    let call = |method, path| request(agent.shown("HTTP addr"), method, path, "").text();
+    let agent = Agent::named("alpha").dir(dir).config(&config).store().start();
     let days_left = || {
-        let metrics = call("GET", "/metrics");
+        let metrics = agent.get("/metrics").send().text();
         let expiry =
             metrics.lines().find_map(|it| it.strip_prefix("tidings_store_tls_expiry_timestamp_seconds "));
         (expiry.unwrap().parse::<i64>().unwrap() - chrono::Utc::now().timestamp() + 43_200) / 86_400
     };
     // The reload waits for the main loop, which takes the first fingerprint.
-    call("PUT", "/v1/agent/reload");
+    agent.put("/v1/agent/reload", "").send();
     assert_eq!(days_left(), 365);
 
     symlink("second", dir.join("next")).unwrap();
@@ -56,6 +49,6 @@ fn renewed_certificates_take_effect_without_a_signal() {
     until("the key completes the renewal", || days_left() == 200);
 
     config["service"] = serde_json::json!({"name": "web"});
-    configure(dir, "a", &config);
-    until("the service is registered", || call("GET", "/v1/agent/services").contains("web"));
+    agent.write_config(&config);
+    agent.get("/v1/agent/services").until(|response| response.text().contains("web"));
 }

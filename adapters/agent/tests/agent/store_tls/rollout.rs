@@ -2,13 +2,13 @@
 
 use std::cell::Cell;
 use std::fs;
-use std::time::Duration;
 
 use serde_json::json;
-use tidings_test_support::wait::poll_async;
 
-use super::{CA, CLIENT, SERVER, call, configure, create_certificates, reload, settings, start};
-use crate::support::replicated::Cluster;
+use super::{CA, CLIENT, SERVER, configure, create_certificates, reconfigure, settings, start};
+use crate::kit::wait::until_async;
+use crate::kit::{Http as _, assert_contains, tidings};
+use crate::replicated::Replicas;
 
 /// The mode, the CAs, and the directory with the certificates.
 const STAGES: [(&str, &str, &str); 9] = [
@@ -23,22 +23,22 @@ const STAGES: [(&str, &str, &str); 9] = [
     ("off", CA, "."),
 ];
 
-async fn roll_out(cluster: &Cluster) {
-    let dir = cluster.path();
+async fn roll_out(cluster: &Replicas) {
+    let dir = cluster.dir();
     create_certificates(&dir.join("new"));
     fs::write(dir.join("both.pem"), [".", "new"].map(|it| fs::read(dir.join(it).join(CA)).unwrap()).concat())
         .unwrap();
-    let servers = cluster.replicas.iter().map(|(name, agent)| (&**name, agent, SERVER));
-    let mut agents = Vec::from_iter(servers.chain([("client", &cluster.client, CLIENT)]));
+    let servers = cluster.others().iter().map(|agent| (agent, SERVER));
+    let mut agents = Vec::from_iter(servers.chain([(cluster.client(), CLIENT)]));
     let clients = agents.clone();
-    cluster.put("watched", "before").await;
-    let index = call(&cluster.client, "GET", "/v1/kv/watched", "").await.headers["x-consul-index"].clone();
+    cluster.write_key("watched", "before");
+    let index = cluster.client().get("/v1/kv/watched").await.index();
     let (holder, writes, is_done) = (cluster.hold("lock"), Cell::new(0), Cell::new(false));
     let write = async || {
         while !is_done.get() {
-            for (name, agent, _) in &clients {
-                let response = call(agent, "PUT", "/v1/kv/key", "value").await;
-                assert_eq!(response.text().trim(), "true", "at {name}");
+            for (agent, _) in &clients {
+                let response = agent.put("/v1/kv/key", "value").await;
+                assert_eq!(response.text().trim(), "true", "at {}", agent.name);
             }
             writes.set(writes.get() + 1);
         }
@@ -46,21 +46,19 @@ async fn roll_out(cluster: &Cluster) {
     let operate = async {
         for (mode, ca, from) in STAGES {
             agents.reverse();
-            for (name, agent, certificate) in &agents {
+            for (agent, certificate) in &agents {
                 let mut settings = settings(mode, ca, &format!("{from}/{certificate}"));
                 settings["store_tls_require_client_cert"] = (mode == "require").into();
-                reload(dir, name, agent, &settings).await.unwrap();
+                reconfigure(agent, &settings).await.ok();
                 let before = writes.get();
-                while writes.get() < before + 10 {
-                    tokio::time::sleep(Duration::from_millis(10)).await;
-                }
+                until_async("ten more rounds are written", async || writes.get() >= before + 10).await;
             }
         }
         is_done.set(true);
-        cluster.put("watched", "after").await;
+        cluster.write_key("watched", "after");
     };
     let path = format!("/v1/kv/watched?raw&index={index}");
-    let (watched, ..) = tokio::join!(call(&cluster.client, "GET", &path, ""), write(), write(), operate);
+    let (watched, ..) = tokio::join!(cluster.client().get(&path), write(), write(), operate);
     assert_eq!(watched.text(), "after");
     holder.assert_uninterrupted();
 }
@@ -81,29 +79,28 @@ async fn replicas_do_the_same() {
     .await;
 }
 
-#[tokio::test]
-async fn large_requests_backups_and_failover_work_inside_tls() {
+#[test]
+fn large_requests_backups_and_failover_work_inside_tls() {
     let mut cluster = start(true, |certificate| settings("require", CA, certificate));
     let value = "x".repeat(400_000);
     for key in 0..8 {
-        cluster.put(&format!("large/{key}"), &value).await;
+        cluster.write_key(&format!("large/{key}"), &value);
     }
-    let listed = cluster.call(&cluster.client, "GET", "/v1/kv/large?recurse", "").await;
+    let listed = cluster.client().get("/v1/kv/large?recurse").until_served();
     assert_eq!(listed.json().as_array().unwrap().len(), 8);
-    for words in ["backup all.snap", "kv delete -recurse large/", "restore all.snap"] {
-        let (code, printed) = cluster.run(words);
-        assert_eq!(code, 0, "{words}: {printed}");
+    for line in ["backup all.snap", "kv delete -recurse large/", "restore all.snap"] {
+        cluster.command(line).succeeds();
     }
     // The leader returns without its disk, so it needs a snapshot.
     let leader = cluster.healthy();
-    cluster.agent(&leader).kill();
-    cluster.put("after", "failover").await;
-    fs::remove_dir_all(cluster.path().join(&leader)).unwrap();
-    cluster.agent(&leader).come_back();
+    cluster[leader.as_str()].kill();
+    cluster.write_key("after", "failover");
+    fs::remove_dir_all(cluster.dir().join(&leader)).unwrap();
+    cluster[leader.as_str()].start();
     cluster.status_is(0, "can lose 1");
-    cluster.replicas.retain(|(name, _)| *name == leader);
-    for agent in [&cluster.client, &cluster.replicas[0].1] {
-        assert!(cluster.call(agent, "GET", "/v1/kv/large/7?stale&raw", "").await.text() == value);
+    cluster.agents.retain(|agent| agent.name == "client" || agent.name == leader);
+    for agent in &cluster.agents {
+        assert!(agent.get("/v1/kv/large/7?stale&raw").until_served().text() == value);
     }
 }
 
@@ -114,7 +111,7 @@ async fn an_agent_that_cannot_use_the_store_is_told_why() {
         settings["store_tls_require_client_cert"] = true.into();
         settings
     });
-    create_certificates(&cluster.path().join("other"));
+    create_certificates(&cluster.dir().join("other"));
     let mut other_domain = settings("require", CA, CLIENT);
     other_domain["domain"] = "example".into();
     let cases = [
@@ -134,31 +131,28 @@ async fn an_agent_that_cannot_use_the_store_is_told_why() {
     ];
     for (number, (settings, ..)) in cases.iter().enumerate() {
         let name = format!("case-{number}");
-        cluster.start(&name, &[&configure(cluster.path(), &name, settings)]);
+        let flag = configure(cluster.dir(), &name, settings);
+        cluster.start(&name, &flag);
     }
     let check = async |number: usize| {
-        let ((_, expected, cause), (_, agent)) = (&cases[number], &cluster.replicas[number + 1]);
-        let response = call(agent, "PUT", "/v1/kv/key", "value").await;
-        assert!(
-            response.status == 500 && response.text().contains(expected),
-            "{number}: {}",
-            response.text()
-        );
-        let problems = call(agent, "GET", "/v1/agent/problems", "").await.text();
+        let ((_, expected, cause), agent) = (&cases[number], &cluster.others()[number + 1]);
+        let response = agent.put("/v1/kv/key", "value").await;
+        assert!(response.status == 500 && response.text().contains(expected), "{number}: {response}");
+        let problems = agent.get("/v1/agent/problems").await.text();
         assert!(problems.contains(expected), "{number}: {problems}");
-        let metrics = call(agent, "GET", "/metrics", "").await.text();
+        let metrics = agent.get("/metrics").await.text();
         assert!(cause.is_none_or(|it| metrics.contains(&format!("tidings_store_tls_problems{{cause=\"{it}\"}} 1"))));
     };
     tokio::join!(check(0), check(1), check(2), check(3), check(4));
-    let (_, printed) = cluster.run("doctor");
-    assert!(printed.contains("case-0, case-1, case-2, case-3 and case-4 (store-requests)"), "{printed}");
-    assert_eq!(call(&cluster.client, "GET", "/v1/kv/key", "").await.status, 404);
+    let doctor = cluster.command("doctor").merged().run();
+    doctor.stdout_has("case-0, case-1, case-2, case-3 and case-4 (store-requests)");
+    cluster.client().get("/v1/kv/key").await.has_status(404);
 }
 
-#[tokio::test]
-async fn a_reload_rejects_bad_files_and_ends_connections_that_are_no_longer_trusted() {
+#[test]
+fn a_reload_rejects_bad_files_and_ends_connections_that_are_no_longer_trusted() {
     let cluster = start(false, |certificate| settings("require", CA, certificate));
-    let (dir, host) = (cluster.path(), &cluster.replicas[0].1);
+    let (dir, host) = (cluster.dir(), &cluster["a"]);
     create_certificates(&dir.join("other"));
     for (settings, expected) in [
         (settings("require", CA, CLIENT), "not for the name server.dc1.consul"),
@@ -166,38 +160,33 @@ async fn a_reload_rejects_bad_files_and_ends_connections_that_are_no_longer_trus
         (settings("require", "missing.pem", SERVER), "no such file"),
         (json!({"encrypt_key": super::GOSSIP_KEY}), "no longer set"),
     ] {
-        let error = reload(dir, "a", host, &settings).await.unwrap_err();
-        assert!(error.contains(expected), "{error}");
-        assert_eq!(call(&cluster.client, "PUT", "/v1/kv/key", "").await.status, 200);
+        let response = reconfigure(host, &settings).send();
+        assert_ne!(response.status, 200);
+        assert_contains(&response.text(), &[expected]);
+        cluster.client().put("/v1/kv/key", "").send().ok();
     }
-    super::run(dir, "tls cert create -server -days=3").unwrap();
-    reload(dir, "a", host, &settings("require", CA, "dc1-server-consul-1")).await.unwrap();
-    let (code, printed) = cluster.run("doctor");
-    assert_eq!(code, 0, "{printed}");
+    tidings("tls cert create -server -days=3").dir(dir).succeeds();
+    reconfigure(host, &settings("require", CA, "dc1-server-consul-1")).send().ok();
+    cluster.command("doctor").succeeds();
     super::create_expiring_certificate(dir);
-    reload(dir, "a", host, &settings("require", CA, "expiring")).await.unwrap();
-    let (code, printed) = cluster.run("doctor");
-    assert!(code != 0 && printed.contains("valid only until"), "{printed}");
+    reconfigure(host, &settings("require", CA, "expiring")).send().ok();
+    assert_ne!(cluster.command("doctor").merged().run().stdout_has("valid only until").code(), 0);
 
-    reload(dir, "client", &cluster.client, &settings("require", &format!("other/{CA}"), "")).await.unwrap();
-    assert_eq!(call(&cluster.client, "GET", "/v1/kv/key", "").await.status, 500);
-    reload(dir, "client", &cluster.client, &settings("require", CA, "")).await.unwrap();
-    assert_eq!(call(&cluster.client, "GET", "/v1/kv/key", "").await.status, 200);
+    reconfigure(cluster.client(), &settings("require", &format!("other/{CA}"), "")).send().ok();
+    cluster.client().get("/v1/kv/key").send().has_status(500);
+    reconfigure(cluster.client(), &settings("require", CA, "")).send().ok();
+    cluster.client().get("/v1/kv/key").send().ok();
 }
 
-#[tokio::test]
-async fn a_store_host_that_has_lost_its_disk_is_still_recognized() {
+#[test]
+fn a_store_host_that_has_lost_its_disk_is_still_recognized() {
     let mut cluster = start(false, |certificate| settings("require", CA, certificate));
-    cluster.put("key", "value").await;
-    cluster.agent("a").kill();
-    fs::remove_dir_all(cluster.path().join("a")).unwrap();
-    cluster.agent("a").come_back();
-    for agent in [&cluster.client, &cluster.replicas[0].1] {
-        poll_async(async || {
-            let problems = call(agent, "GET", "/v1/agent/problems", "").await.text();
-            if problems.contains("store-replaced") { Ok(()) } else { Err(problems) }
-        })
-        .await;
-        assert_eq!(call(agent, "GET", "/v1/kv/key", "").await.status, 500);
+    cluster.write_key("key", "value");
+    cluster["a"].kill();
+    fs::remove_dir_all(cluster.dir().join("a")).unwrap();
+    cluster["a"].start();
+    for agent in &cluster.agents {
+        agent.get("/v1/agent/problems").until(|response| response.text().contains("store-replaced"));
+        agent.get("/v1/kv/key").send().has_status(500);
     }
 }
