@@ -13,11 +13,10 @@ use tidings_core::registry::check::{Action, CheckSpec, Health, Probe};
 use tidings_core::registry::record::{Key, Kind};
 use tidings_core::serf::told::DeliveredEvents;
 use tidings_core::{Config, Input, LamportTime, Node, Restored, Time};
-use tidings_test_support::wait::until_async;
 use tidings_tokio::Options;
 
-use crate::support::web::{request, send};
-use crate::support::{start_alpha, start_tidings, until};
+use crate::kit::wait::{until, until_async};
+use crate::kit::{Agent, AgentBuilder, Http as _};
 
 /// Written by the agent of commit da6d756. Each later release has a folder in it.
 const STORED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored");
@@ -35,22 +34,15 @@ fn unnumbered(mut value: Value) -> Value {
     value
 }
 
-fn copy(name: &str, dir: &Path) {
-    fs::copy(Path::new(STORED).join(name), dir.join(name)).unwrap();
-}
-
 #[test]
 fn an_agent_serves_what_a_released_one_stored() {
-    let dir = tempfile::tempdir().unwrap();
-    fs::create_dir(dir.path().join("data")).unwrap();
+    let agent = Agent::named("alpha").flags("-data-dir=data -keyring-file=keyring.json -tags-file=tags.json");
+    let mut agent = agent.arg("-enable-script-checks").build();
     for name in ["keyring.json", "tags.json", "data/node-id", "data/queries.json", "data/registrations.log"] {
-        copy(name, dir.path());
+        agent.write(name, fs::read(Path::new(STORED).join(name)).unwrap());
     }
-    let files = ["-data-dir=data", "-keyring-file=keyring.json", "-tags-file=tags.json"];
-    let agent =
-        start_alpha(dir.path(), &[&files[..], &["-http-addr=127.0.0.1:0", "-enable-script-checks"]].concat());
-    let addr = agent.shown("HTTP addr");
-    let get = |path: &str| unnumbered(request(addr, "GET", path, "").json());
+    agent.start();
+    let get = |path: &str| unnumbered(agent.get(path).send().json());
 
     assert_eq!(
         get("/v1/agent/services"),
@@ -148,11 +140,8 @@ fn an_agent_serves_what_a_released_one_stored() {
     assert_eq!((&tags["role"], &tags["zone"]), (&json!("web"), &json!("eu")));
     agent.wait_for("Restored keyring with 2 keys from keyring.json", 1);
     // The first key is the one it encrypts with.
-    let join = format!("-join={}", agent.shown::<String>("Bind addr"));
-    let beta = start_alpha(
-        dir.path(),
-        &["-node=beta", &join, "-encrypt=HvY8ubRZMgafUOWvrOadwOckVa1wN3QWAo46FVKbVN8="],
-    );
+    let beta = Agent::named("beta").without("-http-addr").arg(format!("-join={}", agent.gossip()));
+    let beta = beta.arg("-encrypt=HvY8ubRZMgafUOWvrOadwOckVa1wN3QWAo46FVKbVN8=").start();
     beta.wait_for("EventMemberJoin: alpha", 1);
 }
 
@@ -226,32 +215,36 @@ fn from_915e74c(name: &str) -> Vec<u8> {
     fs::read(Path::new(STORED).join("915e74c").join(name)).unwrap()
 }
 
+/// An agent that is not running yet, with a copy of a stored data directory as its working directory.
+fn with_stored_data(agent: AgentBuilder, data: &str) -> Agent {
+    let agent = agent.arg("-data-dir=.").build();
+    for file in fs::read_dir(Path::new(STORED).join(data)).unwrap().map(Result::unwrap) {
+        fs::copy(file.path(), agent.dir().join(file.file_name())).unwrap();
+    }
+    agent
+}
+
 #[test]
 fn an_agent_serves_the_keys_sessions_and_apps_of_915e74c() {
-    let dir = tempfile::tempdir().unwrap();
-    for file in fs::read_dir(Path::new(STORED).join("915e74c/data")).unwrap().map(Result::unwrap) {
-        fs::copy(file.path(), dir.path().join(file.file_name())).unwrap();
-    }
-    let agent = start_alpha(
-        dir.path(),
-        &["-data-dir=.", "-store", "-http-addr=127.0.0.1:0", "-rest-addr=127.0.0.1:0"],
-    );
-    let addr: SocketAddr = agent.shown("HTTP addr");
-    let get = |path: &str| request(addr, "GET", path, "").json();
+    let mut agent =
+        with_stored_data(Agent::named("alpha").flags("-store -rest-addr=127.0.0.1:0"), "915e74c/data");
+    agent.start();
     let recorded = |name: &str| serde_json::from_slice::<Value>(&from_915e74c(name)).unwrap();
     let keys = recorded("answers/disk-keys.json");
-    assert_eq!(get("/v1/kv/?recurse"), keys);
-    assert_eq!(get("/v1/session/list"), recorded("answers/disk-sessions.json"));
-    assert_eq!(fs::read(dir.path().join("store-id")).unwrap(), from_915e74c("data/store-id"));
+    assert_eq!(agent.get("/v1/kv/?recurse").send().json(), keys);
+    assert_eq!(agent.get("/v1/session/list").send().json(), recorded("answers/disk-sessions.json"));
+    assert_eq!(fs::read(agent.path("store-id")).unwrap(), from_915e74c("data/store-id"));
 
-    let app = request(agent.shown("Rest addr"), "GET", "/msd/fetch/aHR0cDovLzEwLjAuMC4xOjgw", "").json();
+    let rest: SocketAddr = agent.process().shown("Rest addr");
+    let app = rest.get("/msd/fetch/aHR0cDovLzEwLjAuMC4xOjgw").send().json();
     assert_eq!(app["routers"][0]["service"], "shop");
-    assert!(get("/v1/agent/services").get("from-file").is_none(), "its file is no longer configured");
+    assert!(
+        agent.get("/v1/agent/services").send().json().get("from-file").is_none(),
+        "its file is no longer configured"
+    );
 
-    let (flag, export) = (format!("-http-addr={addr}"), format!("@{STORED}/915e74c/export.json"));
-    let import = ["kv", "import", &flag, "-prefix=copy/", &export].map(String::from);
-    assert_eq!(start_tidings(dir.path(), &import).end().0, Some(0));
-    let copies = get("/v1/kv/copy/?recurse");
+    agent.command("kv import -prefix=copy/").arg(format!("@{STORED}/915e74c/export.json")).succeeds();
+    let copies = agent.get("/v1/kv/copy/?recurse").send().json();
     for (at, key) in keys.as_array().unwrap().iter().enumerate() {
         assert_eq!((&copies[at]["Flags"], &copies[at]["Value"]), (&key["Flags"], &key["Value"]));
     }
@@ -269,34 +262,30 @@ fn a_snapshot_of_915e74c_lists_the_delivered_events() {
 }
 
 /// Starts an agent with a data directory and the token hash of 0.2.0. Returns the response to a read with that token.
-async fn read_from_0_2_0(data: &str, flags: &[&str], path: &str) -> Value {
-    let (dir, stored) = (tempfile::tempdir().unwrap(), Path::new(STORED).join("0.2.0"));
-    for file in fs::read_dir(stored.join(data)).unwrap().map(Result::unwrap) {
-        fs::copy(file.path(), dir.path().join(file.file_name())).unwrap();
-    }
-    if flags.contains(&"-store") {
-        // The queries have to come from the store itself, not from the agent's copy.
-        fs::remove_file(dir.path().join("shared-queries.json")).unwrap();
-    }
-    let access = format!("-config-file={}", stored.join("access.hcl").display());
+fn read_from_0_2_0(data: &str, flag: &str, path: &str) -> Value {
+    let access = format!("-config-file={STORED}/0.2.0/access.hcl");
     let key = "-encrypt=HvY8ubRZMgafUOWvrOadwOckVa1wN3QWAo46FVKbVN8=";
-    let agent =
-        start_alpha(dir.path(), &[&["-data-dir=.", "-http-addr=127.0.0.1:0", &access, key], flags].concat());
-    let addr = agent.shown("HTTP addr");
-    until("the queries are loaded", || dir.path().join("shared-queries.json").exists());
-    assert_eq!(send(addr, "GET", path, &[("X-Consul-Token", "another-secret")], "").await.status, 403);
-    send(addr, "GET", path, &[("X-Consul-Token", "the-secret-of-the-operator")], "").await.json()
+    let mut agent =
+        with_stored_data(Agent::named("alpha").args([&access, key, flag]), &format!("0.2.0/{data}"));
+    if flag == "-store" {
+        // The queries have to come from the store itself, not from the agent's copy.
+        fs::remove_file(agent.path("shared-queries.json")).unwrap();
+    }
+    agent.start();
+    until("the queries are loaded", || agent.path("shared-queries.json").exists());
+    agent.get(path).token("another-secret").send().has_status(403);
+    agent.get(path).token("the-secret-of-the-operator").send().json()
 }
 
-#[tokio::test]
-async fn an_agent_serves_the_queries_keys_and_tokens_of_0_2_0() {
+#[test]
+fn an_agent_serves_the_queries_keys_and_tokens_of_0_2_0() {
     let recorded = |name: &str| {
         let bytes = fs::read(Path::new(STORED).join("0.2.0/answers").join(name)).unwrap();
         serde_json::from_slice::<Value>(&bytes).unwrap()
     };
-    assert_eq!(read_from_0_2_0("host", &["-store"], "/v1/query").await, recorded("queries.json"));
-    assert_eq!(read_from_0_2_0("host", &["-store"], "/v1/kv/?recurse").await, recorded("keys.json"));
-    assert_eq!(read_from_0_2_0("other", &["-node=beta"], "/v1/query").await, recorded("queries.json"));
+    assert_eq!(read_from_0_2_0("host", "-store", "/v1/query"), recorded("queries.json"));
+    assert_eq!(read_from_0_2_0("host", "-store", "/v1/kv/?recurse"), recorded("keys.json"));
+    assert_eq!(read_from_0_2_0("other", "-node=beta", "/v1/query"), recorded("queries.json"));
 }
 
 fn from_0_4_0(name: &str) -> Vec<u8> {
