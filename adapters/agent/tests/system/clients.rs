@@ -11,49 +11,41 @@
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
+use std::time::Duration;
 
-use crate::support::replicated::Cluster;
-use crate::support::{Process, many_ips_or_skip, own_ip, skipped, start_alpha};
+use crate::kit::wait::poll;
+use crate::kit::{Agent, Cluster, Command, PROGRAM, needs, own_ip};
 
-/// The value of a variable, if there is one. Reports the skip if not.
-fn given(variable: &str) -> Option<PathBuf> {
-    let value = std::env::var_os(variable).map(PathBuf::from);
-    if value.is_none() {
-        skipped("consul-clients", &format!("{variable} is not set; see the top of this test's file"));
-    }
-    value
+/// The need for the program that a variable names.
+macro_rules! named_by {
+    ($variable:literal) => {
+        crate::kit::needs::Need::Capability(
+            "consul-clients",
+            concat!($variable, " is not set; see the top of this test's file"),
+            || std::env::var_os($variable).is_some(),
+        )
+    };
 }
 
-/// An agent on free ports; where it gossips and where it serves HTTP.
-fn start(dir: &Path, name: &str, join: Option<&str>) -> (Process, String, String) {
-    let (node, join) = (format!("-node={name}"), join.map(|addr| format!("-join={addr}")));
-    let mut flags = vec!["-http-addr=127.0.0.1:0", &node];
-    match &join {
-        Some(join) => flags.push(join),
-        None => flags.extend(["-store", "-data-dir=data"]),
-    }
-    let agent = start_alpha(dir, &flags);
-    let (gossip, http) = (agent.shown("Bind addr"), agent.shown("HTTP addr"));
-    (agent, gossip, http)
+/// The program that a variable names.
+fn program(variable: &str) -> PathBuf {
+    std::env::var_os(variable).expect("the test declares that it needs the variable").into()
 }
 
 /// Runs a client with the addresses of two agents that know each other.
-fn runs(client: &mut Command) {
-    let dir = tempfile::tempdir().unwrap();
+fn runs(client: Command) {
     // The first one keeps the store for both.
-    let (_alpha, gossip, alpha) = start(dir.path(), "alpha", None);
-    let (bravo, _, other) = start(dir.path(), "bravo", Some(&gossip));
+    let alpha = Agent::named("alpha").store().start();
+    let bravo = Agent::named("bravo").arg(format!("-join={}", alpha.gossip())).start();
     bravo.wait_for("EventMemberJoin: alpha", 1);
-    succeeds(client.args([alpha, other]));
+    assert_done(client.args([alpha.http().to_string(), bravo.http().to_string()]));
 }
 
-fn succeeds(client: &mut Command) {
-    let output = client.output().unwrap();
-    let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
-    let (printed, errors) = (text(&output.stdout), text(&output.stderr));
-    assert!(output.status.success(), "{printed}{errors}");
-    assert_eq!(printed.lines().last(), Some("done"), "{printed}{errors}");
+/// Runs a client, and asserts that it has reached its end. Some take minutes on a busy machine.
+fn assert_done(client: Command) {
+    let output = client.timeout(Duration::from_secs(900)).succeeds();
+    assert_eq!(output.stdout.lines().last(), Some("done"), "{output}");
 }
 
 fn path_of(script: &str) -> PathBuf {
@@ -62,59 +54,72 @@ fn path_of(script: &str) -> PathBuf {
 
 /// Runs a script that starts its own agents, once in each mode, in namespaces that have only a loopback interface.
 fn offline(variable: &str, script: &str, modes: &[&str]) {
-    let Some(program) = given(variable) else { return };
     for mode in modes {
-        let mut command = Command::new("unshare");
-        command.args(["--net", "--pid", "--fork", "--kill-child", "--mount-proc", "python3", "-B"]);
-        succeeds(command.arg(path_of(script)).arg(env!("CARGO_BIN_EXE_tidings")).arg(&program).arg(mode));
+        let python = Command::new("python3").arg("-B").arg(path_of(script));
+        let python = python.under(["unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]);
+        assert_done(python.arg(PROGRAM).arg(program(variable)).arg(mode));
     }
 }
 
-fn python(variable: &str, script: &str) {
-    if let Some(python) = given(variable)
-        && many_ips_or_skip()
-    {
-        let mut command = Command::new(python);
-        command.arg(path_of(script)).env("PYTHONDONTWRITEBYTECODE", "1");
-        runs(command.env("ADDRESSES", format!("{} {}", own_ip(), own_ip())));
-    }
+/// A script for the interpreter that a variable names, with two IP addresses for the script's servers.
+fn python(variable: &str, script: &str) -> Command {
+    let python = Command::new(program(variable)).arg(path_of(script)).env("PYTHONDONTWRITEBYTECODE", "1");
+    python.env("ADDRESSES", format!("{} {}", own_ip(), own_ip()))
+}
+
+/// Waits until all voters are up to date, and returns the leader.
+fn healthy_leader(agent: &Agent) -> String {
+    poll(|| {
+        let output = agent.command("store status -format=json").run();
+        let status = if output.code() == 0 { output.json() } else { serde_json::Value::Null };
+        status["replication"]["leader"].as_str().map(str::to_owned).ok_or_else(|| output.to_string())
+    })
 }
 
 #[test]
 fn python_consul2_runs_unchanged() {
-    python("TIDINGS_PYTHON_CONSUL2", "python.py");
+    needs!(named_by!("TIDINGS_PYTHON_CONSUL2"), MANY_IPS);
+    runs(python("TIDINGS_PYTHON_CONSUL2", "python.py"));
 }
 
 #[test]
 fn py_consul_runs_unchanged() {
-    python("TIDINGS_PY_CONSUL", "python.py");
+    needs!(named_by!("TIDINGS_PY_CONSUL"), MANY_IPS);
+    runs(python("TIDINGS_PY_CONSUL", "python.py"));
 }
 
 #[test]
 fn patroni_elects_a_leader_and_fails_over() {
-    python("TIDINGS_PATRONI", "failover.py");
+    needs!(named_by!("TIDINGS_PATRONI"), MANY_IPS);
+    runs(python("TIDINGS_PATRONI", "failover.py"));
 }
 
 #[test]
 fn patroni_stays_primary_while_each_replica_is_killed() {
-    if !many_ips_or_skip() {
-        return;
+    needs!(named_by!("TIDINGS_PATRONI"), MANY_IPS);
+    let mut remaining = vec!["a", "b", "c"];
+    let mut cluster = Cluster::of([Agent::named("client").data_dir()]).start_joining();
+    for name in &remaining {
+        let _ = cluster.add(Agent::named(name).data_dir().arg("-store=3"));
     }
-    let Some(python) = given("TIDINGS_PATRONI") else { return };
-    let mut cluster = Cluster::of_three();
-    let (agent, mut command) = (cluster.client.http.to_string(), Command::new(python));
-    command.arg("-B").arg(path_of("failover.py")).args(["--stay", &agent, &agent]);
-    command.env("ADDRESSES", format!("{} {}", own_ip(), own_ip()));
+    healthy_leader(&cluster["client"]);
+    let agent = cluster["client"].http().to_string();
+    let mut command = python("TIDINGS_PATRONI", "failover.py").args(["--stay", &agent, &agent]).to_std();
     // If the test fails, the script stops its servers when its standard input closes.
     let mut script = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(script.stdout.take().unwrap()).lines().map(Result::unwrap);
     assert_eq!(lines.next().as_deref(), Some("ready"));
-    let mut remaining = vec!["a", "b", "c"];
-    while let Some(name) = cluster.kill_next(&mut remaining) {
+    while !remaining.is_empty() {
+        // Prefer the leader, so that there are as many failovers as possible.
+        let leader = healthy_leader(&cluster["client"]);
+        let next = remaining.iter().position(|it| *it == leader).unwrap_or(remaining.len() - 1);
+        let name = remaining.remove(next);
+        cluster[name].kill();
         writeln!(script.stdin.as_mut().unwrap(), "{name}").unwrap();
         assert_eq!(lines.next().as_deref(), Some("still primary"));
-        cluster.agent(name).come_back();
+        cluster[name].start();
     }
+    healthy_leader(&cluster["client"]);
     assert!(script.wait().unwrap().success());
     assert_eq!(lines.next().as_deref(), Some("done"));
 }
@@ -122,19 +127,20 @@ fn patroni_stays_primary_while_each_replica_is_killed() {
 #[test]
 #[ignore = "building the program takes minutes: `.ci/long clients` does"]
 fn crates_for_consul_run_unchanged() {
-    if let Some(program) = given("TIDINGS_RUST_CLIENTS") {
-        runs(&mut Command::new(program));
-    }
+    needs!(named_by!("TIDINGS_RUST_CLIENTS"));
+    runs(Command::new(program("TIDINGS_RUST_CLIENTS")));
 }
 
 #[test]
 #[ignore = "takes a minute, and needs Vault: `.ci/long clients` runs it"]
 fn real_vault_fails_over() {
+    needs!(named_by!("TIDINGS_VAULT"), NAMESPACES, IP);
     offline("TIDINGS_VAULT", "vault.py", &["open", "acl", "replicated"]);
 }
 
 #[test]
 #[ignore = "takes a minute, and needs Nomad: `.ci/long clients` runs it"]
 fn real_nomad_deploys_a_job() {
+    needs!(named_by!("TIDINGS_NOMAD"), NAMESPACES, IP);
     offline("TIDINGS_NOMAD", "nomad.py", &["open", "acl"]);
 }
