@@ -4,21 +4,19 @@ use std::any::Any;
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::os::unix::net::UnixListener;
 
-use super::site::KEY;
-use crate::support::drop_in::site::Site;
-use crate::support::{many_ips_or_skip, own_ip};
+use super::site::{KEY, Site};
+use crate::kit::{Command, needs, own_ip};
 
-fn run(site: &Site, ip: Ipv4Addr, command: &str) -> Result<String, String> {
-    site.run(&format!("consul {command} -data-dir={ip} -bind={ip} -client={ip} 2>&1"))
+/// A subcommand with the data directory and the addresses of the agent at `ip`. Stdout includes stderr.
+fn consul_at(site: &Site, ip: Ipv4Addr, line: &str) -> Command {
+    site.shell(&format!("consul {line} -data-dir={ip} -bind={ip} -client={ip}")).merged()
 }
 
 #[test]
 fn what_prevents_a_start_fails_the_check_but_not_consul_validate() {
-    if !many_ips_or_skip() {
-        return;
-    }
+    needs!(MANY_IPS);
     let (site, ip) = (Site::new(), own_ip());
-    let socket = site.0.path().join("http.sock");
+    let socket = site.path("http.sock");
     site.write("socket.hcl", &format!(r#"addresses {{ http = "unix://{}" }}"#, socket.display()));
     type Obstacle<'a> = &'a dyn Fn() -> Box<dyn Any>;
     let cases: [(&str, Obstacle<'_>, &str); 6] = [
@@ -32,27 +30,25 @@ fn what_prevents_a_start_fails_the_check_but_not_consul_validate() {
     for (flags, obstacle, expected) in cases {
         let _obstacle = obstacle();
         for command in ["agent -check-config", "agent"] {
-            let error = run(&site, ip, &format!("{command} {flags}")).unwrap_err();
-            assert!(error.contains(expected), "{command}: {error}");
+            consul_at(&site, ip, &format!("{command} {flags}")).fails_with(1).stdout_has(expected);
         }
-        let printed = run(&site, ip, &format!("validate {flags}")).unwrap();
-        assert!(printed.contains("Not checked: whether the ports"), "{printed}");
+        consul_at(&site, ip, &format!("validate {flags}"))
+            .succeeds()
+            .stdout_has("Not checked: whether the ports");
     }
 }
 
 #[test]
 fn a_check_passes_before_and_after_a_start_and_names_what_it_has_skipped() {
-    if !many_ips_or_skip() {
-        return;
-    }
+    needs!(MANY_IPS);
     let (site, ip) = (Site::new(), own_ip());
-    let printed = run(&site, ip, "agent -check-config").unwrap();
+    let printed = consul_at(&site, ip, "agent -check-config").succeeds().stdout;
     assert!(printed.contains("no configuration file was read"), "{printed}");
     assert!(printed.contains("Not checked: whether the addresses"), "{printed}");
 
     site.write("members", "clock: 1\nclock: x\nevent-clock: 1\n");
     site.write("overlay.hcl", r#"snapshot_path = "members""#);
-    let check = || run(&site, ip, "agent -check-config -consul-overlay=overlay.hcl").unwrap();
+    let check = || consul_at(&site, ip, "agent -check-config -consul-overlay=overlay.hcl").succeeds().stdout;
     assert!(check().contains("Warning: members: the file is damaged"));
     let _agent = site.start(ip, "-consul-overlay=overlay.hcl");
     assert!(check().contains("Not checked: whether the ports"));
@@ -64,10 +60,11 @@ fn consul_validate_reads_only_the_named_files() {
     site.write("good.hcl", r#"bind_addr = "127.0.0.1""#);
     site.write("image/bad.json", "{");
     for variable in ["CONSUL_CONFIG_DIR=image", "CONSUL_LOCAL_CONFIG={", "CONSUL_BIND_INTERFACE=missing0"] {
-        let run = |words: &str| site.run(&format!("CONSUL_DATA_DIR=data {variable} consul {words}"));
-        run("validate good.hcl").unwrap();
-        assert!(run("validate good.hcl image").unwrap_err().contains("bad.json"));
-        run("agent -check-config -config-file=good.hcl").unwrap_err();
+        let consul =
+            |words: &str| site.shell(&format!("CONSUL_DATA_DIR=data {variable} consul {words}")).merged();
+        consul("validate good.hcl").succeeds();
+        consul("validate good.hcl image").fails_with(1).stdout_has("bad.json");
+        consul("agent -check-config -config-file=good.hcl").fails_with(1);
     }
 }
 
@@ -83,14 +80,15 @@ fn consul_validate_names_what_this_host_lacks_and_checks_the_rest() {
         ),
     );
     site.write("overlay.hcl", "accept_gossip_encryption = true");
-    let run = |words: &str| site.run(&format!("TIDINGS_CONSUL_OVERLAY=overlay.hcl consul {words}"));
-    let printed = run("validate server.hcl 2>&1").unwrap();
-    let error = run("agent -check-config -config-file=server.hcl").unwrap_err();
+    let consul =
+        |words: &str| site.shell(&format!("TIDINGS_CONSUL_OVERLAY=overlay.hcl consul {words}")).merged();
+    let printed = consul("validate server.hcl").succeeds().stdout;
+    let error = consul("agent -check-config -config-file=server.hcl").fails_with(1).stdout;
     for missing in ["192.0.2.77", "ca.pem", "own.pem"] {
         assert!(printed.lines().any(|it| it.starts_with("Not checked") && it.contains(missing)), "{printed}");
         assert!(error.contains(missing) && !error.contains("Not checked"), "{error}");
     }
-    assert!(run("validate -http-port=8501 server.hcl").unwrap_err().contains("8501"));
+    consul("validate -http-port=8501 server.hcl").fails_with(1).stdout_has("8501");
     site.write("own.pem", "not a certificate");
-    assert!(run("validate server.hcl").unwrap_err().contains("own.pem"));
+    consul("validate server.hcl").fails_with(1).stdout_has("own.pem");
 }

@@ -4,11 +4,10 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use super::site::{KEY, OTHER_KEY, call};
-use super::{STORED, copy_stored};
+use super::site::{KEY, OTHER_KEY, Site};
+use super::{ISOLATED, STORED, copy_stored};
+use crate::kit::{Http as _, needs, own_ip, shell};
 use crate::routine::dns_status;
-use crate::support::drop_in::site::Site;
-use crate::support::{many_ips_or_skip, own_ip, until};
 
 #[test]
 fn settings_are_translated() {
@@ -75,7 +74,7 @@ fn settings_are_translated() {
         ),
         (r#"http_config { block_endpoints = ["/v1/agent/leave"] }"#, "", json!({"http_control": false})),
     ] {
-        let translated = site.translate(consul, overlay).unwrap();
+        let translated = site.translate(consul, overlay).succeeds().json();
         for (key, value) in expected.as_object().unwrap() {
             assert_eq!(translated[key], *value, "{key} for {consul}");
         }
@@ -106,13 +105,13 @@ fn what_cannot_be_honored_stops_the_start() {
         (r#"store_key = "SECRET""#, "", "-consul-overlay"),
         ("ports { http = 70000 }", "", "at most 65535"),
     ] {
-        let error = site.translate(consul, overlay).unwrap_err();
+        let error = site.translate(consul, overlay).fails_with(1).text();
         assert!(error.contains(expected) && !error.contains("SECRET"), "{consul}: {error}");
     }
     site.write("data/serf/local.keyring", "");
-    assert!(site.run("consul agent -data-dir=data").unwrap_err().contains("contains Consul's data"));
-    assert!(site.translate("", r#"data_dir = "new""#).unwrap_err().contains("'encrypt'"));
-    assert_eq!(fs::read_dir(site.0.path().join("data")).unwrap().count(), 1);
+    site.shell("consul agent -data-dir=data").fails_with(1).stdout_has("contains Consul's data");
+    site.translate("", r#"data_dir = "new""#).fails_with(1).stderr_has("'encrypt'");
+    assert_eq!(fs::read_dir(site.path("data")).unwrap().count(), 1);
 }
 
 #[test]
@@ -120,19 +119,19 @@ fn sources_merge_as_in_consul_and_the_output_is_a_valid_file() {
     let site = Site::new();
     site.write("d/1.json", r#"{"ui": true, "node_name": "a", "ui_dir": "f", "service": {"name": "web"}}"#);
     site.write("d/2.hcl", "ui = false connect { enabled = true }");
-    let printed = site.run(
+    let migrate = site.shell(
         r#"CONSUL_CONFIG_DIR=d CONSUL_DATA_DIR=data CONSUL_LOCAL_CONFIG='{"datacenter": "x", "domain": "x"}' \
            consul migrate config -node b -hcl 'domain = "y"' -bind 127.0.0.1 2>&1 >out.json"#,
     );
     assert_eq!(
-        printed.unwrap(),
+        migrate.succeeds().stdout,
         "Warning: these Consul settings have no effect in Tidings: connect, ui_dir\n"
     );
-    let file: Value = serde_json::from_slice(&fs::read(site.0.path().join("out.json")).unwrap()).unwrap();
+    let file: Value = serde_json::from_slice(&fs::read(site.path("out.json")).unwrap()).unwrap();
     let values = ["ui", "node_name", "datacenter", "domain", "services"].map(|key| &file[key]);
     assert_eq!(json!(values), json!([false, "b", "x", "y", [{"name": "web"}]]));
-    site.run("consul validate out.json").unwrap();
-    assert!(site.run("consul validate -quiet d").unwrap_err().contains("'data_dir' is required"));
+    site.shell("consul validate out.json").succeeds();
+    site.shell("consul validate -quiet d").fails_with(1).stdout_has("'data_dir' is required");
 }
 
 #[test]
@@ -156,85 +155,86 @@ fn the_name_alone_does_not_change_a_setup_with_our_settings() {
         ("-data-dir=translated", true),
         ("-data-dir=old -config-file=theirs.hcl", true),
     ] {
-        let printed = site.run(&format!("consul validate -bind=127.0.0.1 -protocol=4 {flags}")).unwrap();
+        let printed =
+            site.shell(&format!("consul validate -bind=127.0.0.1 -protocol=4 {flags}")).succeeds().stdout;
         assert_eq!(printed.contains("no effect in Tidings: protocol"), is_translated, "{flags}: {printed}");
     }
 }
 
 #[test]
 fn a_directory_that_0_4_0_translated_stays_translated_and_keeps_its_keyring() {
-    if !many_ips_or_skip() {
-        return;
-    }
+    needs!(MANY_IPS);
     let (site, a, b) = (Site::new(), own_ip(), own_ip());
-    copy_stored("0.4.0/translated", &site.0.path().join(a.to_string()));
-    copy_stored("0.4.0/other", &site.0.path().join("untranslated"));
+    copy_stored("0.4.0/translated", &site.path(&a.to_string()));
+    copy_stored("0.4.0/other", &site.path("untranslated"));
     for (dir, is_translated) in [(a.to_string(), true), ("untranslated".to_owned(), false)] {
-        let printed =
-            site.run(&format!("consul validate -bind=127.0.0.1 -protocol=4 -data-dir={dir}")).unwrap();
+        let printed = site
+            .shell(&format!("consul validate -bind=127.0.0.1 -protocol=4 -data-dir={dir}"))
+            .succeeds()
+            .stdout;
         assert_eq!(printed.contains("no effect in Tidings: protocol"), is_translated, "{dir}: {printed}");
     }
 
     let agent = site.start(a, &format!("-node=translated -encrypt={KEY}"));
     agent.wait_for("Restored keyring with 2 keys", 1);
     let node_id = fs::read_to_string(format!("{STORED}/0.4.0/translated/node-id")).unwrap();
-    assert_eq!(call(a, "GET", "agent/self").json()["Config"]["NodeID"], node_id);
-    assert_eq!(call(a, "GET", "agent/services").json()["web"]["Port"], 80);
+    assert_eq!(agent.get("/v1/agent/self").send().json()["Config"]["NodeID"], node_id);
+    assert_eq!(agent.get("/v1/agent/services").send().json()["web"]["Port"], 80);
     // The stored primary key is used instead of the one in the flag.
-    let _peer = site.start(b, &format!("-join={a} -encrypt={OTHER_KEY}"));
-    until("the peer has joined", || call(b, "GET", "agent/members").json().as_array().unwrap().len() == 2);
+    let peer = site.start(b, &format!("-join={a} -encrypt={OTHER_KEY}"));
+    peer.get("/v1/agent/members").until(|response| response.json().as_array().unwrap().len() == 2);
 }
 
 #[test]
 fn a_server_keeps_its_store_and_keyring_through_leave() {
-    if !many_ips_or_skip() {
-        return;
-    }
+    needs!(MANY_IPS);
     let (site, a, b) = (Site::new(), own_ip(), own_ip());
-    let server = site.start(a, &format!("-server -bootstrap -encrypt={KEY}"));
-    let _client = site.start(b, &format!("-join={a} -encrypt={KEY}"));
-    until("the client writes", || call(b, "PUT", "kv/k").status == 200);
+    let mut server = site.start(a, &format!("-server -bootstrap -encrypt={KEY}"));
+    let client = site.start(b, &format!("-join={a} -encrypt={KEY}"));
+    client.put("/v1/kv/k", "value").until(|response| response.status == 200);
     assert_eq!(dns_status((b, 8600).into(), &["consul.service.consul"]), "NOERROR");
     for step in [format!("install={OTHER_KEY}"), format!("use={OTHER_KEY}"), format!("remove={KEY}")] {
-        site.run(&format!("consul keys -http-addr={a} -{step}")).unwrap();
+        site.shell(&format!("consul keys -http-addr={a} -{step}")).succeeds();
     }
-    site.run(&format!("consul leave -http-addr={a}")).unwrap();
-    assert_eq!(server.end().0, Some(0));
-    assert!(!site.run(&format!("consul members -http-addr={b}")).unwrap().contains("left"));
-    assert_eq!(call(b, "GET", "kv/k").status, 500);
+    site.shell(&format!("consul leave -http-addr={a}")).succeeds();
+    server.end().succeeds();
+    assert!(!site.shell(&format!("consul members -http-addr={b}")).succeeds().stdout.contains("left"));
+    client.get("/v1/kv/k").send().has_status(500);
 
     let _server = site.start(a, &format!("-server -encrypt={KEY}"));
-    until("the store is back", || call(b, "GET", "kv/k?raw").text() == "value");
+    client.get("/v1/kv/k?raw").until(|response| response.text() == "value");
 
     // Like Consul's agents, this one has the key but no label.
     let stranger =
         format!("consul agent -bind={} -rpc-addr=off -encrypt={OTHER_KEY} -join={a}:8301", own_ip());
-    assert!(site.run(&stranger).unwrap_err().contains("Failed to join"));
+    site.shell(&stranger).fails_with(1).stdout_has("Failed to join");
 }
 
 #[test]
 fn a_default_token_applies_only_on_its_host() {
-    if !many_ips_or_skip() {
-        return;
-    }
+    needs!(MANY_IPS);
     let (site, [a, b, c], secret) = (Site::new(), [(); 3].map(|()| own_ip()), "the-secret-of-two-hosts");
-    site.run(&format!("echo {secret} | consul token create all -policy=global-management -stdin >acls.hcl"))
-        .unwrap();
+    site.shell(&format!(
+        "echo {secret} | consul token create all -policy=global-management -stdin >acls.hcl"
+    ))
+    .succeeds();
     site.write("acl.hcl", r#"acl { enabled = true default_policy = "deny" }"#);
     site.write("token.hcl", &format!(r#"acl {{ tokens {{ default = "{secret}" }} }}"#));
     let flags = "-config-file=acl.hcl -consul-overlay=acls.hcl";
-    let _server = site.start(a, &format!("{flags} -config-file=token.hcl -server -bootstrap"));
-    let _without = site.start(b, &format!("{flags} -join={a}"));
+    let server = site.start(a, &format!("{flags} -config-file=token.hcl -server -bootstrap"));
+    let without = site.start(b, &format!("{flags} -join={a}"));
     let with = site.start(c, &format!("{flags} -config-file=token.hcl -join={a}"));
-    until("the store is known", || call(b, "PUT", &format!("kv/k?token={secret}")).status == 200);
-    for (ip, status, dns) in [(a, 200, "NOERROR"), (b, 403, "REFUSED"), (c, 200, "NOERROR")] {
-        assert_eq!(call(ip, "GET", "kv/k").status, status);
-        assert_eq!(call(ip, "GET", "kv/k?token=wrong").status, 403);
-        assert_eq!(dns_status((ip, 8600).into(), &["consul.service.consul"]), dns);
+    without.put(&format!("/v1/kv/k?token={secret}"), "value").until(|response| response.status == 200);
+    for (agent, status, dns) in
+        [(&server, 200, "NOERROR"), (&without, 403, "REFUSED"), (&with, 200, "NOERROR")]
+    {
+        agent.get("/v1/kv/k").send().has_status(status);
+        agent.get("/v1/kv/k?token=wrong").send().has_status(403);
+        assert_eq!(dns_status((agent.http().ip(), 8600).into(), &["consul.service.consul"]), dns);
     }
     site.write("token.hcl", "{}");
     with.signal("HUP");
-    until("the reload removes the token", || call(c, "GET", "kv/k").status == 403);
+    with.get("/v1/kv/k").until(|response| response.status == 403);
 }
 
 #[test]
@@ -246,7 +246,18 @@ fn a_configuration_check_counts_every_problem() {
         r#"server = true retry_join_wan = ["a"] serf_lan_allowed_cidrs = ["10.0.0.0/8"]"#,
     );
     for (flags, count) in [("-config-file=consul.hcl", 2), ("-consul-overlay=own.json", 3)] {
-        let output = site.run(&format!("consul agent -check-config -data-dir=data {flags}")).unwrap_err();
-        assert!(output.contains(&format!("Found {count} problems")), "{output}");
+        site.shell(&format!("consul agent -check-config -data-dir=data {flags}"))
+            .fails_with(1)
+            .stdout_has(&format!("Found {count} problems"));
     }
+}
+
+#[test]
+fn commands_named_consul_reach_the_agent_without_flags() {
+    needs!(NAMESPACES, IP);
+    let site = Site::new();
+    let script = "set -e; ip link set lo up
+        ./consul agent -dev -client=127.0.0.1 & until ./consul members; do sleep 0.2; done
+        ./consul reload; ./consul leave; wait $!";
+    shell(script).under(ISOLATED).dir(site.dir()).succeeds();
 }

@@ -4,17 +4,13 @@ use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
 
-use serde_json::{Value, json};
+use serde_json::json;
 
-use crate::dns::client::{Question, TIMEOUT};
-use crate::support::drop_in::listeners::{Site, command, outcome, with_tls};
-use crate::support::own_addr;
-use crate::support::tls::make_client;
-
-#[track_caller]
-pub(super) fn assert_has(text: &str, expected: &str) {
-    assert!(text.contains(expected), "no {expected:?} in: {text}");
-}
+use super::{agent_with, reload, with_tls};
+use crate::dns::client::Question;
+use crate::kit::wait::TIMEOUT;
+use crate::kit::{own_addr, tidings};
+use crate::tls::certificates::make_client;
 
 fn is_open(addr: SocketAddr) -> bool {
     TcpStream::connect(addr).is_ok()
@@ -36,39 +32,43 @@ fn a_reload_adds_and_removes_addresses_without_disturbing_the_others() {
     let sockets = tempfile::tempdir().unwrap();
     let path = sockets.path().join("http.sock");
     let socket = format!("unix://{}", path.display());
-    let site = Site::start(&with_tls(json!({
+    let agent = agent_with(&with_tls(json!({
         "http_addr": [socket, kept, old], "https_addr": old_tls, "dns_addr": format!("{old_dns} {kept_dns}"),
     })));
-    assert_eq!(site.agent.shown::<String>("HTTP addr"), format!("{socket} {kept} {old}"));
-    assert_eq!(site.agent.shown::<String>("DNS addr"), format!("{old_dns} {kept_dns}"));
-    site.run(&format!("kv put -http-addr={socket} a first")).unwrap();
+    assert_eq!(agent.process().shown::<String>("HTTP addr"), format!("{socket} {kept} {old}"));
+    assert_eq!(agent.process().shown::<String>("DNS addr"), format!("{old_dns} {kept_dns}"));
+    agent.command(&format!("kv put -http-addr={socket} a first")).succeeds();
     assert_resolves(old_dns);
-    let entry = site.run(&format!("kv get -format=json -http-addr={old} a")).unwrap();
-    let index = serde_json::from_str::<Value>(&entry).unwrap()["ModifyIndex"].take();
+    let index =
+        agent.command(&format!("kv get -format=json -http-addr={old} a")).succeeds().json()["ModifyIndex"]
+            .take();
     let mut blocked = TcpStream::connect(kept).unwrap();
     write!(blocked, "GET /v1/kv/a?raw&index={index} HTTP/1.0\r\n\r\n").unwrap();
 
-    site.write(&with_tls(
+    agent.write_config(&with_tls(
         json!({ "http_addr": [new, kept], "https_addr": [new_tls], "dns_addr": [kept_dns, new_dns] }),
     ));
     // The response arrives although the reload closes this address.
-    assert_has(&site.run(&format!("reload -http-addr={old}")).unwrap(), "Configuration reloaded");
+    tidings(&format!("reload -http-addr={old}"))
+        .dir(agent.dir())
+        .succeeds()
+        .stdout_has("Configuration reloaded");
     assert_eq!([is_open(old), is_open(old_tls), is_open(old_dns), path.exists()], [false; 4]);
     UdpSocket::bind(old_dns).unwrap();
     assert_resolves(kept_dns);
     assert_resolves(new_dns);
-    site.run(&format!("kv put -http-addr={new} a second")).unwrap();
+    agent.command(&format!("kv put -http-addr={new} a second")).succeeds();
     let mut response = String::new();
     blocked.read_to_string(&mut response).unwrap();
     assert!(response.ends_with("second"), "{response}");
     let get = format!("kv get -http-addr=https://{new_tls} -ca-file=server.crt -tls-server-name=127.0.0.1 a");
-    assert_eq!(site.run(&get).unwrap(), "second\n");
+    assert_eq!(agent.command(&get).succeeds().without_stderr().stdout, "second\n");
 }
 
 #[test]
 fn a_failed_reload_changes_no_address() {
     let [http, dns, new, busy] = [(); 4].map(|()| own_addr());
-    let site = Site::start(&json!({ "http_addr": http, "dns_addr": dns }));
+    let agent = agent_with(&json!({ "http_addr": http, "dns_addr": dns }));
     let _taken = TcpListener::bind(busy).unwrap();
     let orphan = json!({ "name": "c", "ttl": "9s", "service_id": "missing" });
     for (mut config, expected) in [
@@ -78,9 +78,9 @@ fn a_failed_reload_changes_no_address() {
         (json!({ "http_addr": new, "dns_addr": dns, "check": orphan }), "missing"),
     ] {
         config["service"] = json!({ "name": "web" });
-        assert_has(&site.reload(&config).unwrap_err(), expected);
+        reload(&agent, &config).fails_with(1).stdout_has(expected);
         assert!(!is_open(new), "{config}");
-        assert!(!site.run(&format!("services -http-addr={http}")).unwrap().contains("web"));
+        assert!(!agent.command(&format!("services -http-addr={http}")).succeeds().text().contains("web"));
         assert_resolves(dns);
     }
 }
@@ -88,21 +88,21 @@ fn a_failed_reload_changes_no_address() {
 #[test]
 fn an_address_waits_for_the_restart_that_its_protection_needs() {
     let [http, new] = [(); 2].map(|()| own_addr());
-    let site = Site::start(&json!({ "http_addr": http }));
-    for (config, key) in [
-        (json!({ "http_addr": [http, new], "http_token": "s3cret" }), Err("http_token")),
-        (with_tls(json!({ "http_addr": new })), Err("http_addr")),
-        (with_tls(json!({ "http_addr": http, "https_addr": new })), Ok("https_addr")),
-        (json!({ "http_addr": http, "dns_addr": new }), Ok("dns_addr")),
-        (json!({}), Err("http_addr")),
+    let agent = agent_with(&json!({ "http_addr": http }));
+    for (config, status, key) in [
+        (json!({ "http_addr": [http, new], "http_token": "s3cret" }), 1, "http_token"),
+        (with_tls(json!({ "http_addr": new })), 1, "http_addr"),
+        (with_tls(json!({ "http_addr": http, "https_addr": new })), 0, "https_addr"),
+        (json!({ "http_addr": http, "dns_addr": new }), 0, "dns_addr"),
+        (json!({}), 1, "http_addr"),
     ] {
-        match key {
-            Ok(key) => assert_has(&site.reload(&config).unwrap(), key),
-            Err(key) => assert_has(&site.reload(&config).unwrap_err(), key),
-        }
+        reload(&agent, &config).exits_with(status).stdout_has(key);
         assert!(is_open(http) && !is_open(new), "{config}");
     }
-    assert_eq!(site.reload(&json!({ "http_addr": [http, new] })).unwrap(), "Configuration reloaded\n");
+    assert_eq!(
+        reload(&agent, &json!({ "http_addr": [http, new] })).succeeds().stdout,
+        "Configuration reloaded\n"
+    );
     assert!(is_open(new));
 }
 
@@ -120,9 +120,11 @@ fn check_config_examines_every_address() {
         (json!({ "dns_addr": "127.0.0.1 127.0.0.1:53", "recursors": ["127.0.0.1"] }), "own DNS address"),
         (json!({ "http_addr": "127.0.0.1", "http_require_client_cert": true }), "set -http-client-ca-file"),
     ] {
-        fs::write(dir.path().join("a.json"), config.to_string()).unwrap();
-        let mut check = command(dir.path(), "agent -check-config -bind=127.0.0.1 -config-file=a.json");
-        assert_has(&outcome(&mut check).unwrap_err(), expected);
+        fs::write(dir.path().join("config.json"), config.to_string()).unwrap();
+        tidings("agent -check-config -bind=127.0.0.1 -config-file=config.json")
+            .dir(&dir)
+            .fails_with(1)
+            .stdout_has(expected);
     }
 }
 
@@ -132,21 +134,23 @@ fn every_https_address_requires_a_trusted_client_certificate() {
     let mut config = with_tls(json!({
         "https_addr": first, "http_client_ca_file": "client-ca.crt", "http_require_client_cert": true,
     }));
-    let site = Site::start(&config);
-    make_client(site.dir.path(), "other");
+    let agent = agent_with(&config);
+    make_client(agent.dir(), "other");
     config["https_addr"] = json!([first, added]);
-    site.reload(&config).unwrap();
+    reload(&agent, &config).succeeds();
     for (name, addr) in [("nodes", first), ("members", added)] {
-        let plain = format!("{name} -http-addr=https://{addr} -ca-file=server.crt");
-        let line = format!("{plain} -tls-server-name=127.0.0.1");
-        let presenting = |name| format!("{line} -client-cert={name}.pem -client-key={name}.pem");
-        assert_has(&site.run(&presenting("client")).unwrap(), "alpha");
-        site.run(&line).unwrap_err();
-        site.run(&presenting("other")).unwrap_err();
-        assert_has(&site.run(&presenting("missing")).unwrap_err(), "missing.pem");
-        assert_has(&site.run(&format!("{line} -client-cert=client.pem")).unwrap_err(), "needs both");
-        let wrong_name = format!("{} -tls-server-name=other.test", presenting("client"));
-        assert_has(&site.run(&wrong_name).unwrap_err(), "other.test");
+        let plain = tidings(&format!("{name} -http-addr=https://{addr} -ca-file=server.crt"))
+            .dir(agent.dir())
+            .merged();
+        let anonymous = plain.clone().arg("-tls-server-name=127.0.0.1");
+        let presenting =
+            |name| anonymous.clone().line(&format!("-client-cert={name}.pem -client-key={name}.pem"));
+        presenting("client").succeeds().stdout_has("alpha");
+        anonymous.fails_with(1);
+        presenting("other").fails_with(1);
+        presenting("missing").fails_with(1).stdout_has("missing.pem");
+        anonymous.clone().arg("-client-cert=client.pem").fails_with(1).stdout_has("needs both");
+        presenting("client").arg("-tls-server-name=other.test").fails_with(1).stdout_has("other.test");
         for prefix in ["TIDINGS", "CONSUL"] {
             let variables = [
                 ("CLIENT_CERT", "client.pem"),
@@ -154,7 +158,7 @@ fn every_https_address_requires_a_trusted_client_certificate() {
                 ("TLS_SERVER_NAME", "127.0.0.1"),
             ];
             let variables = variables.map(|(name, value)| (format!("{prefix}_{name}"), value));
-            assert_has(&outcome(command(site.dir.path(), &plain).envs(variables)).unwrap(), "alpha");
+            plain.clone().envs(variables).succeeds().stdout_has("alpha");
         }
     }
 }

@@ -4,12 +4,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
-use tidings_test_support::wait::poll;
 
-use super::listeners::assert_has;
-use crate::support::drop_in::listeners::{Site, command, outcome};
-use crate::support::web::request;
-use crate::support::{own_addr, start_alpha, until};
+use super::agent_with;
+use crate::kit::wait::{poll, until};
+use crate::kit::{Agent, Http as _, own_addr, tidings};
 
 /// The files whose name starts like this, with their contents, from oldest to newest.
 fn files(dir: &Path, prefix: &str) -> Vec<(PathBuf, String)> {
@@ -36,7 +34,7 @@ fn rotation_deletes_only_finished_files_of_tidings() {
     // Current versions of Consul write to the first, and old ones to the second.
     let theirs = ["consul.log", "consul-1000000000000000000.log"].map(|name| logs.join(name));
     theirs.iter().for_each(|path| fs::write(path, "Consul\n").unwrap());
-    let other = Site::start(&json!({ "log_file": path }));
+    let other = agent_with(&json!({ "log_file": path }));
     let (in_use, _) = newest(logs, "consul-", "Log data will now stream");
 
     for (mut config, expected) in [
@@ -44,9 +42,7 @@ fn rotation_deletes_only_finished_files_of_tidings() {
         (json!({ "log_rotate_duration": "1ns", "log_rotate_max_files": -1 }), 1),
     ] {
         config["log_file"] = json!(path);
-        let site = Site::start(&config);
-        site.agent.signal("TERM");
-        site.agent.end();
+        agent_with(&config).stop("TERM");
         newest(logs, "consul-", "shutdown complete");
         assert_eq!(files(logs, "consul").len(), theirs.len() + 1 + expected, "{config}");
     }
@@ -54,32 +50,36 @@ fn rotation_deletes_only_finished_files_of_tidings() {
 
     // Consul's rotation may delete it.
     files(logs, "consul-").iter().for_each(|(path, _)| fs::remove_file(path).unwrap());
-    other.agent.signal("HUP");
+    other.signal("HUP");
     newest(logs, "consul-", "Reloading configuration");
 }
 
 #[test]
 fn a_failed_start_is_in_the_file_in_the_format_of_the_log() {
     let dir = tempfile::tempdir().unwrap();
-    let (status, _) = start_alpha(dir.path(), &["-log-file=agent", "-log-json", "-encrypt=wrong"]).end();
+    let agent = Agent::named("alpha").without("-http-addr").flags("-log-file=agent -log-json -encrypt=wrong");
+    agent.dir(&dir).spawn().end().fails_with(1);
     let (path, text) = newest(dir.path(), "agent-", "Invalid encryption key");
-    assert!(status == Some(1) && path.extension().unwrap() == "log");
+    assert_eq!(path.extension().unwrap(), "log");
     assert!(text.lines().all(|line| serde_json::from_str::<Value>(line).is_ok()), "{text}");
-    let check = outcome(&mut command(dir.path(), "agent -check-config -log-file=agent -log-rotate-bytes=-1"));
-    assert_has(&check.unwrap_err(), "'log_rotate_bytes' is -1");
+    let check = tidings("agent -check-config -log-file=agent -log-rotate-bytes=-1").dir(&dir);
+    check.fails_with(1).stdout_has("'log_rotate_bytes' is -1");
     assert_eq!(files(dir.path(), "agent").len(), 1, "a check writes nothing");
 }
 
 #[test]
 fn an_unusable_directory_is_reported_until_it_works() {
     let http = own_addr();
-    let site = Site::start(&json!({ "log_file": "logs/", "http_addr": http }));
-    let is_reported = || request(http, "GET", "/v1/agent/problems", "").text().contains("log-file");
+    let agent = agent_with(&json!({ "log_file": "logs/", "http_addr": http }));
+    let is_reported = || agent.get("/v1/agent/problems").send().text().contains("log-file");
     until("the problem is reported", is_reported);
-    assert_has(&site.run("agent -check-config -config-file=a.json").unwrap(), "cannot write to 'log_file'");
-    fs::create_dir(site.dir.path().join("logs")).unwrap();
-    site.agent.signal("HUP");
-    newest(&site.dir.path().join("logs"), "tidings-", "lines could not be written");
+    tidings("agent -check-config -config-file=config.json")
+        .dir(agent.dir())
+        .succeeds()
+        .stdout_has("cannot write to 'log_file'");
+    fs::create_dir(agent.path("logs")).unwrap();
+    agent.signal("HUP");
+    newest(&agent.path("logs"), "tidings-", "lines could not be written");
     assert!(!is_reported());
-    assert_eq!(site.agent.printed().matches("Cannot write to 'log_file'").count(), 1);
+    assert_eq!(agent.printed().matches("Cannot write to 'log_file'").count(), 1);
 }

@@ -3,12 +3,12 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::process::Command;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::support::drop_in::site::Site;
+use super::site::Site;
+use crate::kit::tidings;
 
 /// The reasons for which Tidings may refuse a configuration that Consul runs, as in `configurations.py`.
 const REFUSALS: [&str; 3] =
@@ -33,10 +33,9 @@ struct Configuration {
 impl Configuration {
     fn translate(&self, site: &Site, overlay: &str) -> Result<Value, String> {
         site.write("overlay.hcl", overlay);
-        let mut command = Command::new(env!("CARGO_BIN_EXE_tidings"));
-        command.args(["migrate", "config", "-consul-overlay=overlay.hcl"]).args(&self.flags);
-        let output = command.env_clear().envs(&self.variables).current_dir(site.0.path()).output().unwrap();
-        serde_json::from_slice(&output.stdout).map_err(|_| String::from_utf8(output.stderr).unwrap())
+        let command = tidings("migrate config -consul-overlay=overlay.hcl").args(&self.flags);
+        let output = command.envs(&self.variables).dir(site.dir()).run();
+        serde_json::from_str(&output.stdout).map_err(|_| output.stderr)
     }
 }
 
@@ -116,14 +115,15 @@ fn generated_hcl_is_read_as_in_consul() {
     for Literal { text, consul, may_refuse } in
         recorded.lines().map(|line| serde_json::from_str(line).unwrap())
     {
-        match site.translate(&text, "") {
-            Ok(translation) => {
-                let service = &translation["services"][0];
-                let tags = service["tags"].as_array().cloned().unwrap_or_default();
-                let port = service["port"].as_f64().unwrap_or(0.0) as i64;
-                assert_eq!(json!({"tags": tags, "port": port}), consul, "{text}");
-            }
-            Err(error) => assert!(may_refuse, "{text}: {error}"),
+        let output = site.translate(&text, "");
+        if output.is_success() {
+            let translation = output.json();
+            let service = &translation["services"][0];
+            let tags = service["tags"].as_array().cloned().unwrap_or_default();
+            let port = service["port"].as_f64().unwrap_or(0.0) as i64;
+            assert_eq!(json!({"tags": tags, "port": port}), consul, "{text}");
+        } else {
+            assert!(may_refuse, "{text}: {output}");
         }
     }
 }

@@ -2,14 +2,15 @@
 
 use serde_json::{Value, json};
 
-use crate::support::drop_in::site::Site;
+use super::site::Site;
+use crate::kit::Output;
 
 const AGENT_TLS: &str = r#"verify_outgoing = true encrypt = "AAECAwQFBgcICQoLDA0ODw==""#;
 const ACCEPT: &str = "accept_gossip_encryption = true";
 const STORE_KEY: &str = r#"store_key = "EBESExQVFhcYGRobHB0eHw==""#;
 
 /// Translates for a data directory that has these files.
-fn translate(consul: &str, overlay: &str, files: &[&str]) -> Result<Value, String> {
+fn translate(consul: &str, overlay: &str, files: &[&str]) -> Output {
     let site = Site::new();
     files.iter().for_each(|name| site.write(&format!("data/{name}"), "content"));
     site.translate(consul, overlay)
@@ -40,7 +41,7 @@ fn a_server_gets_the_kind_of_store_that_its_data_directory_allows() {
         (&tls, &with_key, &single, json!([true, null])),
     ];
     for (consul, overlay, files, expected) in cases {
-        let settings = translate(&format!("server = true {consul}"), overlay, files).unwrap();
+        let settings = translate(&format!("server = true {consul}"), overlay, files).succeeds().json();
         assert_eq!(
             json!([settings["store"], settings["store_bootstrap"]]),
             expected,
@@ -62,7 +63,7 @@ fn invalid_servers_get_an_error_about_their_own_settings() {
         (&tls(""), &format!("{ACCEPT} store = 3"), &[], "'store_key'"),
     ];
     for (consul, overlay, files, expected) in cases {
-        let error = translate(consul, overlay, files).unwrap_err();
+        let error = translate(consul, overlay, files).fails_with(1).text();
         assert!(error.contains(expected) && !error.contains("-store="), "{consul}: {error}");
     }
 }

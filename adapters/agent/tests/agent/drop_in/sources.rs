@@ -2,10 +2,10 @@
 
 use serde_json::json;
 
-use super::site::{KEY, call};
+use super::site::{KEY, Site};
+use crate::kit::{Http as _, needs, own_ip};
 use crate::routine::dns_status;
-use crate::support::drop_in::site::Site;
-use crate::support::{many_ips_or_skip, own_ip, until};
+use crate::tls::certificates::make;
 
 const HTTPS: &str = r#"ports { https = 8501 } cert_file = "c" key_file = "k" ca_file = "ca""#;
 
@@ -16,11 +16,15 @@ fn a_link_into_a_missing_volume_stops_the_start_in_both_formats() {
     site.link("conf/.#edited.hcl", "user@host.1");
     for mode in ["-consul", "-consul=false", "-consul-overlay=conf"] {
         let dir = if mode.contains("overlay") { "" } else { "-config-dir=conf" };
-        let error = site.run(&format!("consul agent {mode} {dir} -data-dir=d -check-config")).unwrap_err();
-        assert!(error.contains("conf/acl.hcl: no such file"), "{mode}: {error}");
+        site.shell(&format!("consul agent {mode} {dir} -data-dir=d -check-config"))
+            .fails_with(1)
+            .stdout_has("conf/acl.hcl: no such file");
     }
     site.write("volume/acl.hcl", r#"node_name = "mounted""#);
-    assert_eq!(site.translation("", "-data-dir=d -config-dir=conf").unwrap()["node_name"], "mounted");
+    assert_eq!(
+        site.translation("", "-data-dir=d -config-dir=conf").succeeds().json()["node_name"],
+        "mounted"
+    );
 }
 
 #[test]
@@ -36,9 +40,9 @@ fn the_images_directory_is_not_ignored_under_consuls_name() {
         ("broken", "-data-dir=d", "missing '}'"),
         ("valid", "-dev -config-file=valid/server.json", "down_policy"),
     ] {
-        let error =
-            site.run(&format!("CONSUL_CONFIG_DIR={dir} consul agent -check-config {flags}")).unwrap_err();
-        assert!(error.contains(expected), "{dir} {flags}: {error}");
+        site.shell(&format!("CONSUL_CONFIG_DIR={dir} consul agent -check-config {flags}"))
+            .fails_with(1)
+            .stdout_has(expected);
     }
 }
 
@@ -49,21 +53,23 @@ fn no_protection_is_lost_in_unusual_sources() {
     site.write("conf/._other.hcl", "\0\u{5}\u{16}\u{7}");
     site.write("overlay/1.hcl", "http_require_client_cert = true");
     site.write("overlay/2.hcl", "http_require_client_cert = false");
-    let translation = site.translation("", "-data-dir=d -config-dir=conf -consul-overlay=overlay").unwrap();
+    let translation =
+        site.translation("", "-data-dir=d -config-dir=conf -consul-overlay=overlay").succeeds().json();
     assert_eq!(translation["encrypt_key"], KEY);
     assert_eq!(translation["http_require_client_cert"], true);
 
     let writers = r#"http_config { allow_write_http_from = ["127.0.0.0/8"] }"#;
     let socket = format!(r#"{writers} addresses {{ http = "unix:///s" }}"#);
-    assert!(site.translate(&socket, "").unwrap_err().contains("rejects all writes on a Unix socket"));
-    assert!(site.translate(&socket, writers).is_ok());
+    site.translate(&socket, "").fails_with(1).stderr_has("rejects all writes on a Unix socket");
+    site.translate(&socket, writers).succeeds();
 }
 
 #[test]
 fn the_size_limit_applies_to_a_pipe() {
-    let error =
-        Site::new().run("consul agent -consul=false -check-config -config-file=/dev/zero").unwrap_err();
-    assert!(error.contains("the file is too large"), "{error}");
+    Site::new()
+        .shell("consul agent -consul=false -check-config -config-file=/dev/zero")
+        .fails_with(1)
+        .stdout_has("the file is too large");
 }
 
 #[test]
@@ -79,19 +85,19 @@ fn old_keys_are_renamed_within_each_source() {
         site.translation("", "-data-dir=d -config-file=1.hcl -config-file=2.hcl -consul-overlay=overlay.hcl")
     };
     let (off, on) = ("tls { https { verify_incoming = false } }", "verify_incoming_https = true");
-    assert_eq!(translate(off, on).unwrap()["http_require_client_cert"], true);
-    assert_eq!(translate(on, off).unwrap()["http_require_client_cert"], json!(null));
+    assert_eq!(translate(off, on).succeeds().json()["http_require_client_cert"], true);
+    assert_eq!(translate(on, off).succeeds().json()["http_require_client_cert"], json!(null));
     let new_ca = format!(r#"{on} tls {{ defaults {{ ca_file = "new" }} }}"#);
-    assert_eq!(translate(&new_ca, "").unwrap()["http_client_ca_file"], "new");
-    assert_eq!(translate(&new_ca, r#"ca_file = "later""#).unwrap()["http_client_ca_file"], "later");
+    assert_eq!(translate(&new_ca, "").succeeds().json()["http_client_ca_file"], "new");
+    assert_eq!(translate(&new_ca, r#"ca_file = "later""#).succeeds().json()["http_client_ca_file"], "later");
     for (first, second) in [
         (r#"acl { enabled = false } acl_datacenter = "dc1""#, ""),
         ("verify_incoming = true", "verify_incoming_https = false"),
         (r#"acl { enabled = true tokens { default = "a" } }"#, r#"acl_token = "b""#),
     ] {
-        assert!(translate(first, second).unwrap_err().contains("Consul versions disagree"), "{first}");
+        translate(first, second).fails_with(1).stderr_has("Consul versions disagree");
     }
-    assert!(translate(r#"acl_datacenter = "dc1""#, "acl { enabled = false }").is_ok());
+    translate(r#"acl_datacenter = "dc1""#, "acl { enabled = false }").succeeds();
 }
 
 #[test]
@@ -107,13 +113,14 @@ fn addresses_and_seeds_follow_consul() {
         (r#"retry_join = ["provider=aws"]"#, r#"retry_join = ["srv=a"]"#, "retry_join", json!(["srv=a"])),
         (r#"log_file = "f" log_rotate_bytes = 9"#, "", "log_rotate_bytes", json!(9)),
     ] {
-        assert_eq!(site.translate(consul, overlay).unwrap()[key], expected, "{consul}");
+        assert_eq!(site.translate(consul, overlay).succeeds().json()[key], expected, "{consul}");
     }
-    let error = site.translate(r#"retry_join = ["provider=aws secret_access_key=SECRET"]"#, "").unwrap_err();
+    let error =
+        site.translate(r#"retry_join = ["provider=aws secret_access_key=SECRET"]"#, "").fails_with(1).text();
     assert!(error.contains(r#"retry_join = ["exec=COMMAND"]"#) && !error.contains("SECRET"), "{error}");
-    let error = site.translation("CONSUL_BIND=10.0.0.1", "-data-dir=d").unwrap_err();
+    let error = site.translation("CONSUL_BIND=10.0.0.1", "-data-dir=d").fails_with(1).stderr;
     assert!(error.contains("CONSUL_BIND must contain flags, as in CONSUL_BIND=-bind="), "{error}");
-    assert!(site.translation("CONSUL_BIND=10.0.0.1", "-data-dir=d -bind=10.0.0.1").is_ok());
+    site.translation("CONSUL_BIND=10.0.0.1", "-data-dir=d -bind=10.0.0.1").succeeds();
 }
 
 #[test]
@@ -135,102 +142,90 @@ fn harmless_input_is_accepted_with_a_warning() {
         ),
     ] {
         site.write("a.json", text);
-        let printed = site.run("consul validate -consul -data-dir=d -bind=127.0.0.1 a.json");
-        assert!(printed.as_ref().is_ok_and(|it| it.contains(warning)), "{text}: {printed:?}");
+        site.shell("consul validate -consul -data-dir=d -bind=127.0.0.1 a.json")
+            .succeeds()
+            .stdout_has(warning);
     }
     let script = r#"check { name = "c" args = ["true"] interval = "1s" }"#;
     let flags = "enable_script_checks = true enable_local_script_checks = false";
-    assert!(
-        site.translate(&format!("{flags} {script}"), "")
-            .unwrap_err()
-            .contains("'enable_local_script_checks'")
-    );
+    site.translate(&format!("{flags} {script}"), "").fails_with(1).stderr_has("'enable_local_script_checks'");
 }
 
 #[test]
 fn a_file_that_is_named_twice_gives_a_check_its_first_status_and_its_last_definition() {
-    if !many_ips_or_skip() {
-        return;
-    }
+    needs!(MANY_IPS);
     let (site, ip) = (Site::new(), own_ip());
     site.write("conf/a.hcl", r#"check { id = "disk" name = "a" ttl = "1h" }"#);
     site.write("conf/b.hcl", r#"check { id = "disk" name = "b" ttl = "1h" status = "passing" }"#);
-    let _agent = site.start(ip, "-config-dir=conf -config-file=conf/a.hcl");
-    let check = &call(ip, "GET", "agent/checks").json()["disk"];
+    let agent = site.start(ip, "-config-dir=conf -config-file=conf/a.hcl");
+    let check = &agent.get("/v1/agent/checks").send().json()["disk"];
     assert_eq!([&check["Name"], &check["Status"]], ["a", "critical"]);
 }
 
 #[test]
 fn blocked_endpoints_are_closed_under_our_paths_too() {
-    if !many_ips_or_skip() {
-        return;
-    }
+    needs!(MANY_IPS);
     let (site, ip) = (Site::new(), own_ip());
     site.write(
         "b.hcl",
         r#"http_config { block_endpoints = ["/v1/catalog", "/v1/kv", "/v1/agent/metrics"] }"#,
     );
-    let _agent = site.start(ip, "-server -bootstrap -config-file=b.hcl");
+    let agent = site.start(ip, "-server -bootstrap -config-file=b.hcl");
     for path in ["/metrics", "/v1/agent/overview", "/v1/session/locks", "/v1/health/services"] {
-        assert_eq!(crate::support::web::request((ip, 8500).into(), "GET", path, "").status, 403, "{path}");
+        assert_eq!(agent.get(path).send().status, 403, "{path}");
     }
-    until("other paths are open", || call(ip, "GET", "session/list").status == 200);
+    agent.get("/v1/session/list").until(|response| response.status == 200);
 }
 
 #[test]
 fn a_client_serves_no_lookups_until_it_has_joined() {
-    if !many_ips_or_skip() {
-        return;
-    }
+    needs!(MANY_IPS);
     let (site, [server, client, early]) = (Site::new(), [(); 3].map(|()| own_ip()));
-    let _client = site.start(client, "");
-    let _early = site.start(early, &format!("-join={server} -retry-interval=1s"));
-    assert_eq!(call(client, "GET", "health/service/consul").status, 500);
+    let client_agent = site.start(client, "");
+    let early_agent = site.start(early, &format!("-join={server} -retry-interval=1s"));
+    client_agent.get("/v1/health/service/consul").send().has_status(500);
     assert_eq!(dns_status((client, 8600).into(), &["consul.service.consul"]), "SERVFAIL");
-    assert!(
-        site.run(&format!("consul doctor -http-addr={client}")).unwrap_err().contains("knows no other agent")
-    );
+    site.shell(&format!("consul doctor -http-addr={client}"))
+        .fails_with(1)
+        .stdout_has("knows no other agent");
 
     let _server = site.start(server, &format!("-server -bootstrap -join={client}"));
-    for ip in [client, early] {
-        until("the server is listed", || {
-            call(ip, "GET", "health/service/consul").text().contains("\"Port\":8300")
-        });
+    for agent in [&client_agent, &early_agent] {
+        agent.get("/v1/health/service/consul").until(|response| response.text().contains("\"Port\":8300"));
     }
 }
 
 #[test]
 fn commands_honor_consuls_variables_for_tls() {
-    if !many_ips_or_skip() {
-        return;
-    }
+    needs!(MANY_IPS);
     let (site, ip) = (Site::new(), own_ip());
     site.write("cas/notes.txt", "");
-    crate::support::tls::make(&site.0.path().join("cas"), "server");
-    crate::support::tls::make(site.0.path(), "other");
-    let _agent =
-        site.start(ip, r#"-https-port=8501 -hcl='cert_file = "cas/server.crt" key_file = "cas/server.key"'"#);
+    make(&site.path("cas"), "server");
+    make(site.dir(), "other");
+    let _agent = site
+        .agent(ip)
+        .arg("-https-port=8501")
+        .arg(r#"-hcl=cert_file = "cas/server.crt" key_file = "cas/server.key""#)
+        .start();
     let members = |variables: &str| {
-        site.run(&format!(
+        site.shell(&format!(
             "{variables} consul members -http-addr=https://{ip}:8501 -tls-server-name=127.0.0.1"
         ))
     };
-    assert!(members("").is_err());
-    members("CONSUL_CAPATH=cas").unwrap();
-    members("CONSUL_HTTP_SSL_VERIFY=false").unwrap();
-    assert!(members("CONSUL_HTTP_SSL_VERIFY=false TIDINGS_HTTP_CA_FILE=other.crt").is_err());
-    assert!(members("CONSUL_HTTP_SSL_VERIFY=maybe").unwrap_err().contains("must be true or false"));
+    members("").fails_with(1);
+    members("CONSUL_CAPATH=cas").succeeds();
+    members("CONSUL_HTTP_SSL_VERIFY=false").succeeds();
+    members("CONSUL_HTTP_SSL_VERIFY=false TIDINGS_HTTP_CA_FILE=other.crt").fails_with(1);
+    members("CONSUL_HTTP_SSL_VERIFY=maybe").fails_with(1).stdout_has("must be true or false");
 }
 
 #[test]
 fn the_services_of_a_file_that_is_named_again_win_again() {
-    if !many_ips_or_skip() {
-        return;
-    }
+    needs!(MANY_IPS);
     let (site, ip) = (Site::new(), own_ip());
     site.write("a.json", r#"{"service": {"id": "db", "name": "a"}}"#);
     site.write("b.json", r#"{"service": {"id": "db", "name": "b"}}"#);
-    let _agent = site.start(ip, "-server -config-file=a.json -config-file=b.json -config-file=./a.json");
-    let services = crate::support::web::request((ip, 8500).into(), "GET", "/v1/agent/services", "").json();
+    let agent = site.start(ip, "-server -config-file=a.json -config-file=b.json -config-file=./a.json");
+    let services = agent.get("/v1/agent/services").send().json();
     assert_eq!(services["db"]["Service"], "a");
 }

@@ -3,14 +3,13 @@
 use serde_json::json;
 
 use super::copy_stored;
-use super::site::{KEY, call};
-use crate::support::drop_in::site::Site;
-use crate::support::{many_ips_or_skip, own_ip};
+use super::site::{KEY, Site};
+use crate::kit::{Agent, Http as _, needs, own_ip};
 
 /// A site whose directory `old` was written by 0.4.0.
 fn upgraded_site() -> Site {
     let site = Site::new();
-    copy_stored("0.4.0/translated", &site.0.path().join("old"));
+    copy_stored("0.4.0/translated", &site.path("old"));
     site
 }
 
@@ -42,11 +41,15 @@ fn consuls_order_applies_only_where_it_restricts() {
         (image, "enable_local_script_checks", json!(null), json!(true)),
         (image, "http_control", json!(false), json!(false)),
     ] {
-        let value =
-            |dir| site.translation(variables, &format!("{flags} -data-dir={dir}")).unwrap()[key].clone();
+        let value = |dir| {
+            site.translation(variables, &format!("{flags} -data-dir={dir}")).succeeds().json()[key].clone()
+        };
         assert_eq!([value("old"), value("new")], [upgraded, new], "{key} with {variables} {flags}");
     }
-    assert_eq!(site.translation("", "-client=0.0.0.0 -data-dir=old").unwrap()["http_addr"], "0.0.0.0:8500");
+    assert_eq!(
+        site.translation("", "-client=0.0.0.0 -data-dir=old").succeeds().json()["http_addr"],
+        "0.0.0.0:8500"
+    );
 }
 
 #[test]
@@ -59,7 +62,7 @@ fn a_file_that_0_4_0_overlooked_grants_nothing() {
     site.write("overlay.hcl", &format!(r#"access {{}} store_key = "{KEY}" wan_encrypt = ["{KEY}"]"#));
     let translate = || {
         let flags = "-data-dir=old -config-file=image/server.json -consul-overlay=overlay.hcl";
-        site.translation("CONSUL_CONFIG_DIR=image", flags).unwrap()
+        site.translation("CONSUL_CONFIG_DIR=image", flags).succeeds().json()
     };
     let before = translate();
     for text in [
@@ -79,7 +82,7 @@ fn a_file_that_0_4_0_overlooked_grants_nothing() {
         let variables = format!(
             r#"CONSUL_CONFIG_DIR=modes CONSUL_LOCAL_CONFIG='{{"unix_sockets": {{"mode": "{local}"}}}}'"#
         );
-        site.translation(&variables, "-data-dir=old").unwrap()["rpc_socket_mode"].clone()
+        site.translation(&variables, "-data-dir=old").succeeds().json()["rpc_socket_mode"].clone()
     };
     assert_eq!([mode("0666", "0600"), mode("0600", "0666")], ["0600", "0600"]);
 }
@@ -92,13 +95,13 @@ fn an_upgrade_stops_if_neither_value_is_safe() {
     site.write("own.hcl", r#"data_dir = "old""#);
     let acls = "-data-dir=theirs -consul-overlay=overlay.hcl -consul-overlay=own.hcl \
                 -hcl='acl { enabled = true enable_token_persistence = true }'";
-    assert_eq!(site.translation("", acls).unwrap()["default_token"], json!(null));
+    assert_eq!(site.translation("", acls).succeeds().json()["default_token"], json!(null));
     for flags in [
         &format!(r#"{acls} -hcl='acl_token = "older"'"#),
         r#"-data-dir=old -client=10.0.0.1 -hcl='client_addr = "10.0.0.2"'"#,
         "-data-dir=old -hcl='ports { http = 0443 }'",
     ] {
-        assert!(site.translation("", flags).unwrap_err().contains("before the upgrade"), "{flags}");
+        site.translation("", flags).fails_with(1).stderr_has("before the upgrade");
     }
 }
 
@@ -116,31 +119,27 @@ fn what_was_safe_keeps_running() {
     let translate = |dir| {
         site.translation("", &format!("-data-dir={dir} -config-file=consul.conf -consul-overlay=overlay.hcl"))
     };
-    assert_eq!(translate("old").unwrap()["http_require_client_cert"], true);
-    assert_eq!(translate("new").unwrap_err().lines().count(), 3);
+    assert_eq!(translate("old").succeeds().json()["http_require_client_cert"], true);
+    assert_eq!(translate("new").fails_with(1).text().lines().count(), 3);
 }
 
 #[test]
 fn data_outside_the_volume_is_kept_and_doctor_suggests_moving_it() {
-    if !many_ips_or_skip() {
-        return;
-    }
+    needs!(MANY_IPS);
     let (site, ip) = (upgraded_site(), own_ip());
     site.write("a.hcl", r#"data_dir = "old" server = true bootstrap = true"#);
-    let line = format!(
-        "CONSUL_DATA_DIR=volume exec consul agent -node=translated -bind={ip} -client={ip} -config-file=a.hcl"
-    );
-    let start = || {
-        let agent = crate::support::Process::spawn(&mut site.shell(&line));
-        agent.wait_for("Log data will now stream", 1);
-        assert_eq!(call(ip, "GET", "agent/services").json()["web"]["Port"], 80);
-        agent
+    let mut agent =
+        site.agent(ip).env("CONSUL_DATA_DIR", "volume").flags("-node=translated -config-file=a.hcl").build();
+    agent.remove_flag("-data-dir");
+    let start = |agent: &mut Agent| {
+        agent.start();
+        assert_eq!(agent.get("/v1/agent/services").send().json()["web"]["Port"], 80);
     };
-    let doctor = || site.run(&format!("consul doctor -http-addr={ip}")).unwrap_or_else(|printed| printed);
-    let agent = start();
+    let doctor = || site.shell(&format!("consul doctor -http-addr={ip}")).run().text();
+    start(&mut agent);
     assert!(doctor().contains("(consul-mode, suggestion): The agent's data is in old"), "{}", doctor());
-    drop(agent);
-    std::fs::rename(site.0.path().join("old"), site.0.path().join("volume")).unwrap();
-    let _agent = start();
+    agent.kill();
+    std::fs::rename(site.path("old"), site.path("volume")).unwrap();
+    start(&mut agent);
     assert!(!doctor().contains("The agent's data is in"), "{}", doctor());
 }

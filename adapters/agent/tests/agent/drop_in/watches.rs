@@ -3,14 +3,12 @@
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpListener;
-use std::process::Command;
 
 use serde_json::{Value, json};
-use tidings_test_support::wait::poll;
 
-use super::listeners::assert_has;
-use crate::support::Process;
-use crate::support::drop_in::listeners::{Site, command, outcome};
+use super::{agent_with, reload};
+use crate::kit::wait::poll;
+use crate::kit::{Agent, assert_contains, tidings};
 
 /// A command line that appends the index and the input of each run to a file.
 fn recorder(file: &str) -> String {
@@ -23,10 +21,10 @@ fn recorded(file: &str, mut watch: Value) -> Value {
 }
 
 /// Waits until the latest input of a handler contains `expected`, and returns all of its inputs.
-fn inputs(site: &Site, file: &str, expected: &str) -> Vec<Value> {
-    let text = poll(|| match fs::read_to_string(site.dir.path().join(file)).unwrap_or_default() {
+fn inputs(agent: &Agent, file: &str, expected: &str) -> Vec<Value> {
+    let text = poll(|| match agent.read(file) {
         text if text.ends_with('\n') && text.lines().last().unwrap().contains(expected) => Ok(text),
-        text => Err(format!("no {expected:?} in {file}: {text}\n{}", site.agent.printed())),
+        text => Err(format!("no {expected:?} in {file}: {text}")),
     });
     let input = |line: &str| {
         let (index, json) = line.split_once(' ').unwrap();
@@ -34,16 +32,6 @@ fn inputs(site: &Site, file: &str, expected: &str) -> Vec<Value> {
         serde_json::from_str(json).unwrap()
     };
     text.lines().map(input).collect()
-}
-
-fn client(site: &Site, line: &str) -> Command {
-    let mut client = command(site.dir.path(), line);
-    client.env("TIDINGS_HTTP_ADDR", site.agent.shown::<String>("HTTP addr"));
-    client
-}
-
-fn run(site: &Site, line: &str) -> String {
-    outcome(&mut client(site, line)).unwrap()
 }
 
 #[test]
@@ -68,60 +56,63 @@ fn each_type_runs_at_the_start_and_after_a_change() {
     let file = |watch: &Value| watch["type"].as_str().unwrap().to_owned();
     let watches: Value = cases.iter().map(|(watch, ..)| recorded(&file(watch), watch.clone())).collect();
     let mut config = json!({ "http_addr": "127.0.0.1:0", "watches": watches });
-    let site = Site::start(&config);
+    let agent = agent_with(&config);
     for (watch, first, _) in &cases {
-        inputs(&site, &file(watch), first);
+        inputs(&agent, &file(watch), first);
     }
-    run(&site, "kv put unrelated x");
-    run(&site, "kv put app/a?b one");
-    assert_has(&run(&site, "event -name=deploy v1"), "Event ID: ");
+    agent.command("kv put unrelated x").succeeds();
+    agent.command("kv put app/a?b one").succeeds();
+    agent.command("event -name=deploy v1").succeeds().stdout_has("Event ID: ");
     config["node_meta"] = json!({ "rack": "a \" b" });
     config["services"] = json!([
         { "name": "web", "id": "one", "tags": ["a"] },
         { "name": "web", "id": "both", "tags": ["a", "b"], "check": { "ttl": "1h" } },
     ]);
-    site.reload(&config).unwrap();
+    reload(&agent, &config).succeeds();
     for (watch, _, changed) in &cases {
-        inputs(&site, &file(watch), changed);
+        inputs(&agent, &file(watch), changed);
     }
-    assert!(inputs(&site, "service", "both").iter().all(|input| input.get(1).is_none()));
-    assert_eq!(run(&site, "watch -type=service -service=web -tag=b -passingonly true"), "[]\n");
+    assert!(inputs(&agent, "service", "both").iter().all(|input| input.get(1).is_none()));
+    assert_eq!(
+        agent.command("watch -type=service -service=web -tag=b -passingonly true").merged().succeeds().stdout,
+        "[]\n"
+    );
 
     for unmatched in ["-name=other", "-name=deploy -node=beta", "-name=deploy -service=web -tag=c"] {
-        run(&site, &format!("event {unmatched}"));
+        agent.command(&format!("event {unmatched}")).succeeds();
     }
-    run(&site, "event -name=deploy -node=^al.+ -service=web -tag=b v2");
+    agent.command("event -name=deploy -node=^al.+ -service=web -tag=b v2").succeeds();
     let counts: Vec<_> =
-        inputs(&site, "event", "djI=").iter().map(|it| it.as_array().unwrap().len()).collect();
+        inputs(&agent, "event", "djI=").iter().map(|it| it.as_array().unwrap().len()).collect();
     assert_eq!(counts, [0, 1, 1], "each event is delivered once, even across a reload");
-    assert_eq!(run(&site, "kv get -stale app/a?b"), "one\n");
-    assert_eq!(run(&site, "kv get -stale -recurse app"), "app/a?b:one\n");
-    run(&site, "kv delete app/a?b");
-    assert_eq!(inputs(&site, "key", "null").len(), 3);
+    assert_eq!(agent.command("kv get -stale app/a?b").merged().succeeds().stdout, "one\n");
+    assert_eq!(agent.command("kv get -stale -recurse app").merged().succeeds().stdout, "app/a?b:one\n");
+    agent.command("kv delete app/a?b").succeeds();
+    assert_eq!(inputs(&agent, "key", "null").len(), 3);
 }
 
 #[test]
 fn a_reload_replaces_the_watches_of_an_agent_without_http() {
     let watch = |file| json!({ "type": "services", "handler": recorder(file) });
-    let site = Site::start(&json!({ "watches": [watch("old")] }));
-    inputs(&site, "old", "{");
-    site.reload(&json!({ "watches": watch("new") })).unwrap();
-    site.reload(&json!({ "watches": watch("new"), "service": { "name": "web" } })).unwrap();
-    inputs(&site, "new", "web");
-    assert!(inputs(&site, "old", "{").iter().all(|input| input.get("web").is_none()));
+    let agent = agent_with(&json!({ "watches": [watch("old")] }));
+    inputs(&agent, "old", "{");
+    reload(&agent, &json!({ "watches": watch("new") })).succeeds();
+    reload(&agent, &json!({ "watches": watch("new"), "service": { "name": "web" } })).succeeds();
+    inputs(&agent, "new", "web");
+    assert!(inputs(&agent, "old", "{").iter().all(|input| input.get("web").is_none()));
 }
 
 #[test]
 fn a_prefix_that_acls_hide_is_reported() {
     let watch = |file, token| recorded(file, json!({ "type": "keyprefix", "prefix": file, "token": token }));
     let watches = [watch("allowed", "s3cret-of-the-operator"), watch("hidden", "")];
-    let site = Site::start(&json!({
+    let agent = agent_with(&json!({
         "http_addr": "127.0.0.1:0", "http_token": "s3cret-of-the-operator", "access": { "enforce": true }, "watches": watches,
     }));
-    inputs(&site, "allowed", "null");
-    inputs(&site, "hidden", "null");
-    site.agent.wait_for("ACLs hide all keys from the watch of /v1/kv/hidden", 1);
-    assert_eq!(site.agent.printed().matches("ACLs hide all keys").count(), 1);
+    inputs(&agent, "allowed", "null");
+    inputs(&agent, "hidden", "null");
+    agent.wait_for("ACLs hide all keys from the watch of /v1/kv/hidden", 1);
+    assert_eq!(agent.printed().matches("ACLs hide all keys").count(), 1);
 }
 
 #[test]
@@ -130,14 +121,14 @@ fn a_watch_has_only_the_permissions_of_its_token() {
     let watches =
         [watch("allowed", "s3cret-of-the-operator"), watch("tokenless", ""), watch("unknown", "wr0ng")];
     for access in [Value::Null, json!({ "enforce": true })] {
-        let site = Site::start(&json!({
+        let agent = agent_with(&json!({
             "http_addr": "127.0.0.1:0", "http_token": "s3cret-of-the-operator", "access": access, "watches": watches,
         }));
-        inputs(&site, "allowed", "null");
-        site.agent.wait_for("Cannot watch /v1/kv/tokenless: Permission denied", 1);
-        site.agent.wait_for("Cannot watch /v1/kv/unknown: ACL not found", 1);
-        assert!(!["tokenless", "unknown"].iter().any(|file| site.dir.path().join(file).exists()));
-        assert!(!site.agent.printed().contains("wr0ng"));
+        inputs(&agent, "allowed", "null");
+        agent.wait_for("Cannot watch /v1/kv/tokenless: Permission denied", 1);
+        agent.wait_for("Cannot watch /v1/kv/unknown: ACL not found", 1);
+        assert!(!["tokenless", "unknown"].iter().any(|file| agent.path(file).exists()));
+        assert!(!agent.printed().contains("wr0ng"));
     }
 }
 
@@ -145,22 +136,21 @@ fn a_watch_has_only_the_permissions_of_its_token() {
 fn an_http_handler_gets_the_configured_request() {
     let server = TcpListener::bind("127.0.0.1:0").unwrap();
     let path = format!("http://{}/hook?a=b", server.local_addr().unwrap());
-    let site = Site::start(&json!({ "watches": [{
+    let agent = agent_with(&json!({ "watches": [{
         "type": "key", "key": "a", "handler_type": "http",
         "http_handler_config": { "path": path, "method": "PUT", "header": { "x-a": ["1", "2"] }, "timeout": "1m" },
     }] }));
     server.set_nonblocking(true).unwrap();
-    let (mut stream, _) = poll(|| server.accept().map_err(|_| site.agent.printed()));
+    let (mut stream, _) = poll(|| server.accept().map_err(|error| error.to_string()));
     stream.set_nonblocking(false).unwrap();
     let head: String =
         BufReader::new(&stream).lines().map(Result::unwrap).take_while(|it| it != "null").collect();
-    for expected in
-        ["PUT /hook?a=b ", "x-a: 1", "x-a: 2", "x-consul-index: ", "content-type: application/json"]
-    {
-        assert_has(&head, expected);
-    }
+    assert_contains(
+        &head,
+        &["PUT /hook?a=b ", "x-a: 1", "x-a: 2", "x-consul-index: ", "content-type: application/json"],
+    );
     stream.write_all(b"HTTP/1.1 503 Busy\r\nContent-Length: 0\r\n\r\n").unwrap();
-    site.agent.wait_for("The handler for /v1/kv/a failed: status 503", 1);
+    agent.wait_for("The handler for /v1/kv/a failed: status 503", 1);
 }
 
 #[test]
@@ -183,23 +173,23 @@ fn invalid_watches_are_rejected_without_quoting_values() {
     ] {
         fs::write(dir.path().join("a.hcl"), format!("watches = [{{\n{}\n}}]", fields.replace(';', "\n")))
             .unwrap();
-        let printed =
-            outcome(&mut command(dir.path(), "agent -check-config -config-file=a.hcl")).unwrap_err();
+        let printed = tidings("agent -check-config -config-file=a.hcl").dir(&dir).fails_with(1).text();
         assert!(printed.contains(expected) && !printed.contains("s3cret"), "{printed}");
     }
 }
 
 #[test]
 fn the_command_prints_once_or_runs_a_handler_until_it_fails() {
-    let site = Site::start(&json!({ "http_addr": "127.0.0.1:0" }));
-    assert_eq!(run(&site, "watch -type key -key a"), "null\n");
-    let watch = Process::spawn_with_stderr(client(&site, "watch -type=key -key=a").arg(recorder("seen")));
-    inputs(&site, "seen", "null");
-    run(&site, "kv put a one");
-    inputs(&site, "seen", "b25l");
+    let agent = agent_with(&json!({ "http_addr": "127.0.0.1:0" }));
+    assert_eq!(agent.command("watch -type key -key a").merged().succeeds().stdout, "null\n");
+    let watch = agent.command("watch -type=key -key=a").arg(recorder("seen")).spawn();
+    inputs(&agent, "seen", "null");
+    agent.command("kv put a one").succeeds();
+    inputs(&agent, "seen", "b25l");
     watch.signal("INT");
-    assert_eq!(watch.end().0, Some(0));
-    assert!(run(&site, "watch -type=key -key=a").starts_with("{\n    \"Key\": \"a\",\n"));
+    watch.end().succeeds();
+    let printed = agent.command("watch -type=key -key=a").merged().succeeds().stdout;
+    assert!(printed.starts_with("{\n    \"Key\": \"a\",\n"));
     for (line, expected) in [
         ("watch -type=nodes exit 3", "Error executing handler: exit status 3"),
         ("watch -type=nodes -shell=false exit 3", "cannot run 'exit'"),
@@ -208,6 +198,6 @@ fn the_command_prints_once_or_runs_a_handler_until_it_fails() {
         ("event -node=a deploy", "require -name"),
         ("event -name=a -tag=b", "without service filter"),
     ] {
-        assert_has(&outcome(&mut client(&site, line)).unwrap_err(), expected);
+        agent.command(line).merged().fails_with(1).stdout_has(expected);
     }
 }

@@ -5,8 +5,8 @@ use std::fs;
 use chrono::{Days, SecondsFormat, Utc};
 use serde_json::{Value, json};
 
-use super::{Pair, StoreHost, identity, with_status};
-use crate::support::web::send;
+use super::{Pair, identity, store_host, with_status};
+use crate::kit::{Agent, Http as _, assert_contains};
 
 const POLICIES: [(&str, &str); 7] = [
     ("dollar", r#"key "$${a}" { policy = "read" }"#),
@@ -46,18 +46,21 @@ fn consul_with(tokens: &[(&str, Value)]) -> Pair {
     pair
 }
 
+/// Starts an agent with the file that `migrate acls a.hcl` has written.
+fn with_converted_acls(pair: &Pair) -> Agent {
+    store_host().arg(format!("-config-file={}", pair.tidings.path("a.hcl").display())).start()
+}
+
 /// `None` if the agent does not know the token.
-async fn allows(agent: &StoreHost, token: &str, permission: &str) -> Option<bool> {
+fn allows(agent: &Agent, token: &str, permission: &str) -> Option<bool> {
     let words = Vec::from_iter(permission.split(':'));
-    let body = json!([{ "Resource": words[0], "Access": words[1], "Segment": words[2] }]).to_string();
-    let secret = format!("secret-{token}");
-    let response =
-        send(agent.addr, "POST", "/v1/internal/acl/authorize", &[("X-Consul-Token", &secret)], &body).await;
+    let body = json!([{ "Resource": words[0], "Access": words[1], "Segment": words[2] }]);
+    let response = agent.post("/v1/internal/acl/authorize", body).token(&format!("secret-{token}")).send();
     (response.status != 403).then(|| response.json()[0]["Allow"].as_bool().unwrap())
 }
 
-#[tokio::test]
-async fn tokens_keep_their_permissions_and_gain_none() {
+#[test]
+fn tokens_keep_their_permissions_and_gain_none() {
     let tomorrow = (Utc::now() + Days::new(1)).to_rfc3339_opts(SecondsFormat::Secs, true);
     let identities = json!({
         "ServiceIdentities": [{ "ServiceName": "web" }, { "ServiceName": "db", "Datacenters": ["dc2"] }],
@@ -79,8 +82,8 @@ async fn tokens_keep_their_permissions_and_gain_none() {
         ("login", json!({ "AuthMethod": "kubernetes" })),
         ("hidden", json!({ "SecretID": "<hidden>" })),
     ]);
-    let file = pair.tidings.dir.path().join("a.hcl");
-    pair.expect("acls -dry-run a.hcl", 2, &["tokens: 4"]);
+    let file = pair.tidings.path("a.hcl");
+    pair.migrate("acls -dry-run a.hcl").fails_with(2).stdout_has("tokens: 4");
     assert!(!file.exists());
     let listed = [
         "consul-denied",
@@ -89,13 +92,14 @@ async fn tokens_keep_their_permissions_and_gain_none() {
         "consul-login",
         "consul-hidden",
     ];
-    let printed = pair.expect("acls a.hcl", 2, &listed);
+    let printed = pair.migrate("acls a.hcl").fails_with(2).text();
+    assert_contains(&printed, &listed);
     let text = fs::read_to_string(&file).unwrap();
     assert!(text.contains(&tomorrow) && !(printed + &text).contains("secret-"), "{text}");
-    pair.expect("acls a.hcl", 2, &[]);
+    pair.migrate("acls a.hcl").fails_with(2);
     assert_eq!(fs::read_to_string(&file).unwrap(), text);
 
-    let agent = StoreHost::start(&[&format!("-config-file={}", file.display())]);
+    let agent = with_converted_acls(&pair);
     for (token, permission, expected) in [
         ("role", "key:read:a/1", Some(true)),
         ("role", "key:write:b", Some(false)),
@@ -112,10 +116,10 @@ async fn tokens_keep_their_permissions_and_gain_none() {
         ("denied", "key:read:a/1", None),
         ("case", "service:write:vault", None),
     ] {
-        assert_eq!(allows(&agent, token, permission).await, expected, "{token} {permission}");
+        assert_eq!(allows(&agent, token, permission), expected, "{token} {permission}");
     }
     fs::write(&file, "access {}").unwrap();
-    pair.expect("acls a.hcl", 1, &["did not write it"]);
+    pair.migrate("acls a.hcl").fails_with(1).stderr_has("did not write it");
 }
 
 #[test]
@@ -124,11 +128,14 @@ fn settings_that_change_what_rules_mean_are_reported() {
     let mut agent = identity("dc1", "alpha");
     agent["DebugConfig"] = json!({ "ACLEnableKeyListPolicy": true });
     pair.respond("agent/self", [agent.clone()]);
-    pair.expect("acls a.hcl", 2, &["\"consul-reader\": it could list", "tokens: 1"]);
-    pair.expect("acls a.hcl -allow-key-listing", 0, &["tokens: 2"]);
+    pair.migrate("acls a.hcl")
+        .fails_with(2)
+        .stdout_has("\"consul-reader\": it could list")
+        .stdout_has("tokens: 1");
+    pair.migrate("acls a.hcl -allow-key-listing").succeeds().stdout_has("tokens: 2");
     agent["DebugConfig"] = json!({ "ACLDefaultPolicy": "allow" });
     pair.respond("agent/self", [agent]);
-    pair.expect("acls a.hcl", 2, &["Not converted: default_policy"]);
+    pair.migrate("acls a.hcl").fails_with(2).stdout_has("Not converted: default_policy");
 }
 
 #[test]
@@ -142,37 +149,47 @@ fn tokens_that_changed_after_their_conversion_fail_the_verification() {
     let list =
         |ids: [&str; 2]| pair.respond("acl/tokens", [json!(ids.map(|id| json!({ "AccessorID": id })))]);
     list([&admin, &app]);
-    pair.expect("acls a.hcl", 0, &[]);
-    let dir = pair.tidings.dir.path();
-    fs::write(dir.join("token"), format!("secret-{admin}")).unwrap();
-    let agent = StoreHost::start(&[&format!("-config-file={}", dir.join("a.hcl").display())]);
+    pair.migrate("acls a.hcl").succeeds();
+    pair.tidings.write("token", format!("secret-{admin}"));
+    let agent = with_converted_acls(&pair);
     // The simulated Consul enforces no ACLs.
-    let verify = format!("verify -skip=http -token-file=token -http-addr={}", agent.addr);
-    pair.expect(&verify, 0, &[]);
+    let verify = format!("verify -skip=http -token-file=token -http-addr={}", agent.http());
+    pair.migrate(&verify).succeeds();
 
     // A short wait reads the tokens only at its start and end, so it never gets the third, matching response.
     pair.respond("acl/policy/read", ["", "", POLICIES[2].1].map(|it| json!({ "Name": "read", "Rules": it })));
-    pair.expect(&format!("{verify} -wait=3s"), 2, &["Problems found: 1"]);
+    pair.migrate(&format!("{verify} -wait=3s")).fails_with(2).stdout_has("Problems found: 1");
 
     pair.respond("acl/policy/read", [json!({ "Name": "read", "Rules": "" })]);
-    pair.expect(&verify, 2, &[&format!("{app}\" has different permissions"), "Problems found: 1"]);
+    pair.migrate(&verify)
+        .fails_with(2)
+        .stdout_has(&format!("{app}\" has different permissions"))
+        .stdout_has("Problems found: 1");
     pair.respond("acl/policy/read", [json!({ "Name": "read", "Rules": "key {" })]);
-    pair.expect(&verify, 2, &[&format!("{app}\" cannot be compared"), "Problems found: 1"]);
+    pair.migrate(&verify)
+        .fails_with(2)
+        .stdout_has(&format!("{app}\" cannot be compared"))
+        .stdout_has("Problems found: 1");
     list([&admin, &late]);
-    pair.expect(&verify, 2, &[&format!("{app}\" was deleted in Consul"), &format!("{late}\" is missing")]);
-    pair.expect(&format!("{verify} -acls=false"), 0, &["Not checked: tokens (skipped with -acls=false)"]);
+    pair.migrate(&verify)
+        .fails_with(2)
+        .stdout_has(&format!("{app}\" was deleted in Consul"))
+        .stdout_has(&format!("{late}\" is missing"));
+    pair.migrate(&format!("{verify} -acls=false"))
+        .succeeds()
+        .stdout_has("Not checked: tokens (skipped with -acls=false)");
 }
 
 /// Converts one token with these rules and a rule that lets it read all keys. Returns an agent with the result.
-fn convert_with_broad_policy(rules: &str) -> StoreHost {
+fn convert_with_broad_policy(rules: &str) -> Agent {
     let pair = consul_with(&[("t", with(&["all", "narrow"]))]);
     pair.respond("acl/policy/narrow", [json!({ "Name": "narrow", "Rules": rules })]);
-    assert_ne!(pair.command("acls a.hcl").output().unwrap().status.code(), Some(1), "{rules}");
-    StoreHost::start(&[&format!("-config-file={}", pair.tidings.dir.path().join("a.hcl").display())])
+    assert_ne!(pair.migrate("acls a.hcl").run().status, Some(1), "{rules}");
+    with_converted_acls(&pair)
 }
 
-#[tokio::test]
-async fn a_deny_rule_is_kept_or_its_token_is_left_out() {
+#[test]
+fn a_deny_rule_is_kept_or_its_token_is_left_out() {
     for rules in [
         r#"{"key": {"müll": {"policy": "deny"}}, "key": {"b": {"policy": "read"}}}"#,
         r#"{"key": {"müll": {"policy": "deny"}, "müll": {"policy": "read"}}}"#,
@@ -181,44 +198,45 @@ async fn a_deny_rule_is_kept_or_its_token_is_left_out() {
         r#"key "müll" { policy = "deny" } key "müll" { policy = "read" }"#,
         r#"key_prefix "m\xc3" { policy = "deny" }"#,
     ] {
-        assert_ne!(
-            allows(&convert_with_broad_policy(rules), "t", "key:read:müll").await,
-            Some(true),
-            "{rules}"
-        );
+        assert_ne!(allows(&convert_with_broad_policy(rules), "t", "key:read:müll"), Some(true), "{rules}");
     }
 }
 
-#[tokio::test]
-async fn capitals_in_a_rule_keep_their_meaning() {
+#[test]
+fn capitals_in_a_rule_keep_their_meaning() {
     let agent = convert_with_broad_policy(r#"Key_Prefix "a/" { Policy = "DENY" }"#);
-    assert_eq!(allows(&agent, "t", "key:read:a/1").await, Some(false));
+    assert_eq!(allows(&agent, "t", "key:read:a/1"), Some(false));
 
     let pair = consul_with(&[("alone", with(&["weak"])), ("both", with(&["weak", "read"]))]);
     pair.respond(
         "acl/policy/weak",
         [json!({ "Name": "weak", "Rules": r#"key_prefix "a/" { policy = "WRITE" }"# })],
     );
-    pair.expect("acls a.hcl", 2, &["\"consul-both\": it could gain", "tokens: 1"]);
+    pair.migrate("acls a.hcl")
+        .fails_with(2)
+        .stdout_has("\"consul-both\": it could gain")
+        .stdout_has("tokens: 1");
 }
 
-#[tokio::test]
-async fn escapes_in_a_rule_are_bytes_as_in_consul() {
+#[test]
+fn escapes_in_a_rule_are_bytes_as_in_consul() {
     for name in [r"m\xc3\xbcll", r"m\303\274ll", r"m\u00fcll"] {
         let agent = convert_with_broad_policy(&format!(r#"key "{name}" {{ policy = "deny" }}"#));
-        assert_eq!(allows(&agent, "t", "key:read:müll").await, Some(false), "{name}");
+        assert_eq!(allows(&agent, "t", "key:read:müll"), Some(false), "{name}");
     }
 }
 
-#[tokio::test]
-async fn the_dns_template_and_policies_with_identity_rules_are_converted() {
+#[test]
+fn the_dns_template_and_policies_with_identity_rules_are_converted() {
     let template = json!({ "TemplatedPolicies": [{ "TemplateName": "builtin/dns" }] });
     let pair = consul_with(&[("dns", template), ("mesh", with(&["identity"]))]);
     let rules = r#"identity_prefix "" { policy = "read" intentions = "read" } key "a" { policy = "read" }"#;
     pair.respond("acl/policy/identity", [json!({ "Name": "identity", "Rules": rules })]);
-    pair.expect("acls a.hcl", 0, &["tokens: 2", "Skipped the service mesh rules of policy \"identity\""]);
-    let agent =
-        StoreHost::start(&[&format!("-config-file={}", pair.tidings.dir.path().join("a.hcl").display())]);
+    pair.migrate("acls a.hcl")
+        .succeeds()
+        .stdout_has("tokens: 2")
+        .stdout_has("Skipped the service mesh rules of policy \"identity\"");
+    let agent = with_converted_acls(&pair);
     for (token, permission, expected) in [
         ("dns", "node:read:a", true),
         ("dns", "service:read:a", true),
@@ -228,7 +246,7 @@ async fn the_dns_template_and_policies_with_identity_rules_are_converted() {
         ("mesh", "key:read:a", true),
         ("mesh", "service:read:a", false),
     ] {
-        assert_eq!(allows(&agent, token, permission).await, Some(expected), "{token} {permission}");
+        assert_eq!(allows(&agent, token, permission), Some(expected), "{token} {permission}");
     }
 }
 
@@ -239,45 +257,58 @@ fn a_token_is_skipped_only_if_it_was_deleted_after_the_listing() {
     for status in [403, 404] {
         pair.respond("acl/token/gone", [with_status(status, json!("ACL not found"))]);
         pair.respond("acl/tokens", [json!([kept, gone])]);
-        pair.expect("acls a.hcl", 1, &["ACL not found"]);
+        pair.migrate("acls a.hcl").fails_with(1).stderr_has("ACL not found");
         pair.respond("acl/tokens", [json!([kept, gone]), json!([kept])]);
-        pair.expect("acls a.hcl", 0, &["tokens: 1"]);
+        pair.migrate("acls a.hcl").succeeds().stdout_has("tokens: 1");
     }
     pair.respond("acl/policy/old", [with_status(403, json!("ACL not found"))]);
     pair.respond("acl/policies", [json!([{ "ID": "old" }]), json!([])]);
-    pair.expect("acls a.hcl", 0, &["policies: 1"]);
+    pair.migrate("acls a.hcl").succeeds().stdout_has("policies: 1");
 }
 
 #[test]
 fn an_auth_method_that_could_bind_a_skipped_role_is_not_imported() {
-    let config = tempfile::NamedTempFile::with_suffix(".json").unwrap();
     let settings =
         json!({"access": {"api": true}, "initial_management_token": "root", "default_token": "root"});
-    fs::write(&config, settings.to_string()).unwrap();
-    let [consul, tidings] =
-        [(); 2].map(|()| StoreHost::start(&[&format!("-config-file={}", config.path().display())]));
-    let mut policy =
-        consul.put("acl/policy", json!({"Name": "p", "Rules": r#"key "a" { policy = "deny" }"#}));
-    consul.put("acl/role", json!({"Name": "no-secrets", "Policies": [{"Name": "p"}]}));
+    let [consul, tidings] = [(); 2].map(|()| store_host().config(&settings).start());
+    let mut policy = consul
+        .put("/v1/acl/policy", json!({"Name": "p", "Rules": r#"key "a" { policy = "deny" }"#}))
+        .send()
+        .ok()
+        .json();
+    consul.put("/v1/acl/role", json!({"Name": "no-secrets", "Policies": [{"Name": "p"}]})).send().ok();
     let key = rcgen::KeyPair::generate().unwrap().public_key_pem();
     for (name, bound) in
         [("exact", "No-Secrets"), ("template", "no-${value.a}"), ("unrelated", "ci-${value.a}")]
     {
         let config = json!({"JWTValidationPubKeys": [key], "JWTSupportedAlgs": ["ES256"], "ClaimMappings": {"sub": "a"}});
-        consul.put("acl/auth-method", json!({"Name": name, "Type": "jwt", "Config": config}));
-        consul.put("acl/binding-rule", json!({"AuthMethod": name, "BindType": "role", "BindName": bound}));
+        consul.put("/v1/acl/auth-method", json!({"Name": name, "Type": "jwt", "Config": config})).send().ok();
+        consul
+            .put("/v1/acl/binding-rule", json!({"AuthMethod": name, "BindType": "role", "BindName": bound}))
+            .send()
+            .ok();
     }
     let pair = Pair::of(consul, tidings);
-    pair.expect("acls -store", 0, &["auth-methods: 3"]);
+    pair.migrate("acls -store").succeeds().stdout_has("auth-methods: 3");
 
     policy["Rules"] = r#"key "a" { policy = "deny" } namespace_prefix "" { acl = "read" }"#.into();
     pair.respond(&format!("acl/policy/{}", policy["ID"].as_str().unwrap()), [policy.clone()]);
-    pair.expect("acls -store", 0, &["namespace_prefix has no effect", "auth-methods: 3"]);
+    pair.migrate("acls -store")
+        .succeeds()
+        .stdout_has("namespace_prefix has no effect")
+        .stdout_has("auth-methods: 3");
 
     // Consul Enterprise applies that block.
     pair.respond("namespaces", [json!([{"Name": "default"}])]);
     for (command, remaining) in [("acls -store -dry-run", 3), ("acls -store", 1)] {
-        pair.expect(command, 2, &["\"exact\": it can bind", "\"template\": it can bind", "auth-methods: 1"]);
-        assert_eq!(pair.tidings.get("acl/auth-methods").as_array().unwrap().len(), remaining);
+        pair.migrate(command)
+            .fails_with(2)
+            .stdout_has("\"exact\": it can bind")
+            .stdout_has("\"template\": it can bind")
+            .stdout_has("auth-methods: 1");
+        assert_eq!(
+            pair.tidings.get("/v1/acl/auth-methods").send().ok().json().as_array().unwrap().len(),
+            remaining
+        );
     }
 }

@@ -9,63 +9,23 @@ mod verify;
 use std::collections::HashMap;
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::thread;
 
 use serde_json::{Value, json};
-use tempfile::TempDir;
 
-use crate::support::web::request;
-use crate::support::{Process, start_alpha};
+use crate::kit::{Agent, AgentBuilder, Command, Http as _, tidings};
 
-struct StoreHost {
-    addr: SocketAddr,
-    process: Process,
-    dir: TempDir,
-}
-
-impl StoreHost {
-    fn start(flags: &[&str]) -> StoreHost {
-        StoreHost::start_in(tempfile::tempdir().unwrap(), flags)
-    }
-
-    fn start_in(dir: TempDir, flags: &[&str]) -> StoreHost {
-        let process = start_alpha(
-            dir.path(),
-            &[&["-http-addr=127.0.0.1:0", "-store", "-data-dir=data"], flags].concat(),
-        );
-        process.wait_for("Log data will now stream", 1);
-        StoreHost { addr: process.shown("HTTP addr"), process, dir }
-    }
-
-    #[track_caller]
-    fn send(&self, method: &str, path: &str, body: impl ToString) -> Value {
-        let response = request(self.addr, method, &format!("/v1/{path}"), &body.to_string());
-        assert!(
-            response.status == 200 || method == "GET" && response.status == 404,
-            "{path}: {}",
-            response.text()
-        );
-        serde_json::from_slice(&response.body).unwrap_or_default()
-    }
-
-    fn get(&self, path: &str) -> Value {
-        self.send("GET", path, "")
-    }
-
-    #[track_caller]
-    fn put(&self, path: &str, body: impl ToString) -> Value {
-        self.send("PUT", path, body)
-    }
+fn store_host() -> AgentBuilder {
+    Agent::named("alpha").flags("-store -data-dir=data")
 }
 
 /// The proxy's own responses by path. They are used in order, and the last one repeats.
 type Canned = Mutex<HashMap<String, Vec<Value>>>;
 
 struct Pair {
-    consul: StoreHost,
-    tidings: StoreHost,
+    consul: Agent,
+    tidings: Agent,
     proxy: SocketAddr,
     canned: Arc<Canned>,
 }
@@ -85,20 +45,20 @@ fn with_status(status: u16, body: Value) -> Value {
 
 impl Pair {
     fn start() -> Pair {
-        Pair::with(StoreHost::start(&[]))
+        Pair::with(store_host().start())
     }
 
-    fn with(tidings: StoreHost) -> Pair {
-        Pair::of(StoreHost::start(&[]), tidings)
+    fn with(tidings: Agent) -> Pair {
+        Pair::of(store_host().start(), tidings)
     }
 
-    fn of(consul: StoreHost, tidings: StoreHost) -> Pair {
+    fn of(consul: Agent, tidings: Agent) -> Pair {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let proxy = listener.local_addr().unwrap();
         let pair = Pair { consul, tidings, proxy, canned: Arc::default() };
         pair.respond("agent/self", [identity("dc1", "alpha")]);
         pair.respond("operator/autopilot/health", [json!({ "FailureTolerance": 0, "Servers": [] })]);
-        let (backend, canned) = (pair.consul.addr, Arc::clone(&pair.canned));
+        let (backend, canned) = (pair.consul.http(), Arc::clone(&pair.canned));
         thread::spawn(move || listener.incoming().flatten().for_each(|it| _ = serve(&it, backend, &canned)));
         pair
     }
@@ -108,25 +68,13 @@ impl Pair {
         self.canned.lock().unwrap().insert(format!("/v1/{path}"), bodies.into());
     }
 
-    fn command(&self, words: &str) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_tidings"));
-        command.arg("migrate").args(words.split(' ')).current_dir(self.tidings.dir.path()).env_clear();
-        command
-            .env("CONSUL_HTTP_ADDR", self.proxy.to_string())
-            .env("TIDINGS_HTTP_ADDR", self.tidings.addr.to_string());
-        command
-    }
-
-    /// Runs a command, which must exit with this status and print these texts.
-    #[track_caller]
-    fn expect(&self, words: &str, status: i32, texts: &[&str]) -> String {
-        let output = self.command(words).output().unwrap();
-        let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-        assert_eq!(output.status.code(), Some(status), "{words}: {printed}");
-        for text in texts {
-            assert!(printed.contains(text), "{words}: no {text:?} in {printed}");
-        }
-        printed
+    /// `tidings migrate` between these two agents.
+    fn migrate(&self, line: &str) -> Command {
+        let addrs = [("CONSUL_HTTP_ADDR", self.proxy), ("TIDINGS_HTTP_ADDR", self.tidings.http())];
+        tidings("migrate")
+            .line(line)
+            .envs(addrs.map(|(name, addr)| (name, addr.to_string())))
+            .dir(self.tidings.dir())
     }
 }
 
@@ -155,17 +103,17 @@ fn serve(mut client: &TcpStream, backend: SocketAddr, canned: &Canned) -> io::Re
 fn the_wrong_agents_are_rejected() {
     let pair = Pair::start();
     for command in ["catalog", "keys a/", "mirror", "verify"] {
-        pair.expect(
-            &format!("{command} -consul-addr={}", pair.tidings.addr),
-            1,
-            &["belongs to a Tidings agent"],
-        );
-        pair.expect(&format!("{command} -http-addr={}", pair.proxy), 1, &["belongs to a Consul agent"]);
+        pair.migrate(&format!("{command} -consul-addr={}", pair.tidings.http()))
+            .fails_with(1)
+            .stderr_has("belongs to a Tidings agent");
+        pair.migrate(&format!("{command} -http-addr={}", pair.proxy))
+            .fails_with(1)
+            .stderr_has("belongs to a Consul agent");
     }
     pair.respond("agent/self", [identity("dc2", "alpha")]);
-    pair.expect("keys a/", 1, &["datacenter is \"dc1\""]);
+    pair.migrate("keys a/").fails_with(1).stderr_has("datacenter is \"dc1\"");
     pair.respond("agent/self", [identity("dc1", "beta")]);
-    pair.expect("mirror", 1, &["node name is \"alpha\""]);
+    pair.migrate("mirror").fails_with(1).stderr_has("node name is \"alpha\"");
 }
 
 #[test]
@@ -177,9 +125,9 @@ fn a_token_that_hides_something_is_rejected() {
     pair.respond("acl/token/self", [json!({ "Policies": [{ "ID": "p" }] })]);
     pair.respond("acl/policy/p", [json!({ "Name": "p", "Rules": rules })]);
     for command in ["acls a.hcl", "catalog", "keys a/", "mirror", "verify"] {
-        pair.expect(command, 1, &["Consul: the token lacks"]);
+        pair.migrate(command).fails_with(1).stderr_has("Consul: the token lacks");
     }
-    pair.consul.put("kv/b/1", 1);
-    pair.expect("keys b/", 1, &["Tidings: ACLs are off"]);
-    pair.expect("keys b/ -allow-no-acls", 0, &["1 written"]);
+    pair.consul.put("/v1/kv/b/1", "1").send().ok();
+    pair.migrate("keys b/").fails_with(1).stderr_has("Tidings: ACLs are off");
+    pair.migrate("keys b/ -allow-no-acls").succeeds().stdout_has("1 written");
 }

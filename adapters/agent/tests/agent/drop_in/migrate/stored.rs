@@ -2,32 +2,40 @@
 
 use serde_json::json;
 
-use super::{Pair, StoreHost};
+use super::{Pair, store_host};
 use crate::drop_in::{copy_stored, stored_answer};
+use crate::kit::{Http as _, assert_contains};
 
 fn start(release: &str) -> Pair {
-    let dir = tempfile::tempdir().unwrap();
-    copy_stored(&format!("{release}/migrated"), &dir.path().join("data"));
-    Pair::with(StoreHost::start_in(dir, &[]))
+    let mut tidings = store_host().build();
+    copy_stored(&format!("{release}/migrated"), &tidings.path("data"));
+    tidings.start();
+    Pair::with(tidings)
 }
 
 #[test]
 fn an_import_record_of_a_release_tells_which_system_changed_a_key() {
     for release in ["0.4.0", "0.5.0", "0.6.0"] {
         let pair = start(release);
-        assert_eq!(pair.tidings.get("kv/?recurse"), stored_answer(release, "migrated-keys"));
+        assert_eq!(
+            pair.tidings.get("/v1/kv/?recurse").send().ok().json(),
+            stored_answer(release, "migrated-keys")
+        );
         let mut keys = stored_answer(release, "consul-keys");
         pair.respond("kv/app/", [keys.clone()]);
-        pair.expect("keys app/ -dry-run", 0, &["0 written, 0 deleted, 2 unchanged"]);
+        pair.migrate("keys app/ -dry-run").succeeds().stdout_has("0 written, 0 deleted, 2 unchanged");
 
         // Without `TidingsIndex`, this would be a conflict.
         (keys[0]["Value"], keys[0]["ModifyIndex"]) = (json!("bmV3"), json!(1000));
         pair.respond("kv/app/", [keys]);
-        pair.expect("keys app/ -dry-run", 0, &["1 written, 0 deleted, 1 unchanged"]);
+        pair.migrate("keys app/ -dry-run").succeeds().stdout_has("1 written, 0 deleted, 1 unchanged");
 
         // Without `ConsulIndex`, this key would seem to be new in Consul.
-        pair.tidings.send("DELETE", "kv/app/size", "");
-        pair.expect("keys app/ -dry-run", 1, &["have changed in Tidings", "app/size"]);
+        pair.tidings.delete("/v1/kv/app/size").send().ok();
+        pair.migrate("keys app/ -dry-run")
+            .fails_with(1)
+            .stderr_has("have changed in Tidings")
+            .stderr_has("app/size");
     }
 }
 
@@ -39,22 +47,22 @@ fn the_mirror_recognizes_the_marks_of_a_release_at_both_agents() {
             (stored_answer(release, "consul-services"), stored_answer(release, "consul-checks"));
         pair.respond("agent/services", [services.clone()]);
         pair.respond("agent/checks", [checks.clone()]);
-        pair.tidings.put("agent/check/pass/tidings-mirror:db", "");
-        pair.expect("mirror -dry-run", 0, &["Changes due: 0"]);
+        pair.tidings.put("/v1/agent/check/pass/tidings-mirror:db", "").send().ok();
+        pair.migrate("mirror -dry-run").succeeds().stdout_has("Changes due: 0");
 
         services.as_object_mut().unwrap().remove("db");
         checks.as_object_mut().unwrap().remove("_node_maintenance");
         pair.respond("agent/services", [services]);
         pair.respond("agent/checks", [checks]);
-        pair.tidings.put("agent/service/maintenance/web?enable=false", "");
+        pair.tidings.put("/v1/agent/service/maintenance/web?enable=false", "").send().ok();
         let due = [
             "remove the copy of \"db\" from Tidings",
             "end maintenance of the node in Tidings",
             "end maintenance of \"web\" in Consul",
         ];
-        pair.expect("mirror -dry-run", 0, &due);
-        pair.tidings.put("agent/service/deregister/web", "");
-        pair.expect("mirror -dry-run", 0, &["remove the copy of \"web\" from Consul"]);
+        assert_contains(&pair.migrate("mirror -dry-run").succeeds().stdout, &due);
+        pair.tidings.put("/v1/agent/service/deregister/web", "").send().ok();
+        pair.migrate("mirror -dry-run").succeeds().stdout_has("remove the copy of \"web\" from Consul");
     }
 }
 
@@ -63,8 +71,11 @@ fn the_import_of_the_remaining_keys_by_a_release_is_remembered() {
     for release in ["0.5.0", "0.6.0"] {
         let pair = start(release);
         pair.respond("kv/", [stored_answer(release, "all-consul-keys")]);
-        pair.tidings.send("DELETE", "kv/rest", "");
-        pair.expect("keys -remaining / -dry-run", 1, &["have changed in Tidings", "rest"]);
+        pair.tidings.delete("/v1/kv/rest").send().ok();
+        pair.migrate("keys -remaining / -dry-run")
+            .fails_with(1)
+            .stderr_has("have changed in Tidings")
+            .stderr_has("rest");
     }
 }
 
@@ -74,7 +85,9 @@ fn a_result_of_verify_from_a_release_is_read() {
         let pair = start(release);
         // On the same host, this run would replace the result.
         pair.respond("agent/self", [super::identity("dc1", "beta")]);
-        pair.expect("verify", 2, &["alpha: the Consul agent has restarted or reloaded since the last run"]);
+        pair.migrate("verify")
+            .fails_with(2)
+            .stdout_has("alpha: the Consul agent has restarted or reloaded since the last run");
     }
 }
 
@@ -82,9 +95,14 @@ fn a_result_of_verify_from_a_release_is_read() {
 fn a_copy_of_a_release_passes_its_status_to_the_checks_that_it_lists() {
     for release in ["0.5.0", "0.6.0"] {
         let pair = start(release);
-        pair.tidings.put("agent/check/warn/tidings-mirror:db", "");
+        pair.tidings.put("/v1/agent/check/warn/tidings-mirror:db", "").send().ok();
         pair.tidings
-            .put("agent/service/register", json!({"Name": "db", "Check": {"CheckID": "alive", "TTL": "1h"}}));
-        assert_eq!(pair.tidings.get("agent/checks")["alive"]["Status"], "warning");
+            .put(
+                "/v1/agent/service/register",
+                json!({"Name": "db", "Check": {"CheckID": "alive", "TTL": "1h"}}),
+            )
+            .send()
+            .ok();
+        assert_eq!(pair.tidings.get("/v1/agent/checks").send().ok().json()["alive"]["Status"], "warning");
     }
 }
