@@ -1,13 +1,14 @@
 //! `init` without a running cluster.
 
 use super::Desk;
+use crate::kit::needs;
 
 #[test]
 fn each_secret_is_only_in_the_files_that_need_it() {
     let desk = Desk::new();
-    let printed = desk.ok(
-        "umask 0; tidings init -servers=a.test,b.test,fd00::1 c; tidings init -offline -replace-ca=install c",
-    );
+    let script =
+        "umask 0; tidings init -servers=a.test,b.test,fd00::1 c; tidings init -offline -replace-ca=install c";
+    let printed = desk.script(script).succeeds().stdout;
     let (cluster, files) = (desk.content("c/cluster.json"), desk.files("c"));
     assert!(files.values().all(|(mode, _)| mode & 0o77 == 0));
     for (secret, expected) in [
@@ -28,7 +29,8 @@ fn each_secret_is_only_in_the_files_that_need_it() {
 
 #[test]
 fn invalid_requests_change_nothing() {
-    let Some((desk, ip)) = Desk::with_cluster() else { return };
+    needs!(MANY_IPS);
+    let (desk, ip) = Desk::with_cluster();
     desk.0.write("full/notes", "mine");
     for (flags, message) in [
         ("-servers=a,b new", "one, three or five"),
@@ -55,13 +57,13 @@ fn invalid_requests_change_nothing() {
 #[test]
 fn the_number_of_voters_follows_the_servers_but_never_returns_to_one() {
     let desk = Desk::new();
-    desk.ok("tidings init -servers=a c");
+    desk.script("tidings init -servers=a c").succeeds();
     let changes = ["b", "c", "d", "e", "f"]
         .map(|it| ("add", it))
         .into_iter()
         .chain(["a", "b", "c", "d", "e"].map(|it| ("remove", it)));
     for ((verb, server), voters) in changes.zip([1, 3, 3, 5, 5, 5, 5, 3, 3, 3]) {
-        desk.ok(&format!("tidings init -offline -{verb}-server={server} c"));
+        desk.script(&format!("tidings init -offline -{verb}-server={server} c")).succeeds();
         assert_eq!(desk.content("c/client.bundle")["voters"], voters, "{verb} {server}");
         assert_eq!(desk.path(&format!("c/{server}.bundle")).exists(), verb == "add");
     }
@@ -70,8 +72,11 @@ fn the_number_of_voters_follows_the_servers_but_never_returns_to_one() {
 #[test]
 fn an_update_restores_missing_files_and_keeps_edited_ones() {
     let desk = Desk::new();
-    desk.ok("tidings init -servers=a c; echo '# Mine' >> c/operator.env");
+    desk.script("tidings init -servers=a c; echo '# Mine' >> c/operator.env").succeeds();
     let before = desk.files("c");
-    let printed = desk.ok("rm -r c/*.bundle c/*.pem c/*.token c/prometheus; tidings init -update -offline c");
+    let printed = desk
+        .script("rm -r c/*.bundle c/*.pem c/*.token c/prometheus; tidings init -update -offline c")
+        .succeeds()
+        .stdout;
     assert!(desk.files("c") == before && printed.contains("operator.env was edited"), "{printed}");
 }

@@ -12,8 +12,8 @@ use std::path::PathBuf;
 
 use serde_json::Value;
 
-use crate::support::drop_in::site::Site;
-use crate::support::{many_ips_or_skip, own_ip};
+use crate::drop_in::site::Site;
+use crate::kit::{Command, PROGRAM, needs, own_ip};
 
 /// A working directory. The cluster is in `c`.
 struct Desk(Site);
@@ -21,34 +21,33 @@ struct Desk(Site);
 impl Desk {
     fn new() -> Desk {
         let site = Site::new();
-        site.link("tidings", env!("CARGO_BIN_EXE_tidings"));
+        site.link("tidings", PROGRAM);
         Desk(site)
     }
 
-    /// A cluster with one server, whose current bundle is `server`.
-    fn with_cluster() -> Option<(Desk, Ipv4Addr)> {
-        let (desk, ip) = (Desk::new(), many_ips_or_skip().then(own_ip)?);
-        desk.ok(&format!("tidings init -servers={ip} c"));
+    /// A cluster with one server, whose current bundle is `server`. The test needs `MANY_IPS`.
+    fn with_cluster() -> (Desk, Ipv4Addr) {
+        let (desk, ip) = (Desk::new(), own_ip());
+        desk.script(&format!("tidings init -servers={ip} c")).succeeds();
         desk.0.link("server", &format!("c/{ip}.bundle"));
-        Some((desk, ip))
+        (desk, ip)
     }
 
-    #[track_caller]
-    fn ok(&self, line: &str) -> String {
-        self.0.run(&format!("PATH=$PATH:/usr/bin:/bin; set -e; exec 2>&1; {line}")).expect(line)
+    /// A script that may use the system's programs, and that stops at its first failure.
+    fn script(&self, script: &str) -> Command {
+        self.0.shell(&format!("PATH=$PATH:/usr/bin:/bin; set -e; {script}")).merged()
     }
 
     /// Checks that a command fails with this message, and changes no file.
     #[track_caller]
     fn rejects(&self, words: &str, message: &str) {
         let before = self.files("");
-        let error = self.0.run(&format!("tidings {words}")).expect_err(words);
-        assert!(error.contains(message), "{words}: {error}");
+        self.0.shell(&format!("tidings {words}")).fails_with(1).stderr_has(message);
         assert!(self.files("") == before, "{words} has changed a file");
     }
 
     fn path(&self, name: &str) -> PathBuf {
-        self.0.0.path().join(name)
+        self.0.path(name)
     }
 
     fn read(&self, name: &str) -> String {
@@ -77,25 +76,30 @@ impl Desk {
 
 #[test]
 fn files_in_format_1_are_read_and_give_the_same_bundles_and_acls() {
+    needs!(MANY_IPS);
     ["bundles", "0.6.0/bundles"].into_iter().for_each(check_stored_files);
 }
 
 #[test]
 fn the_checksum_of_0_6_0_tells_whether_the_configuration_was_edited() {
-    let Some((desk, _)) = Desk::with_cluster() else { return };
+    needs!(MANY_IPS);
+    let (desk, _) = Desk::with_cluster();
     desk.0.link("stored", concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored/0.6.0/bundles"));
-    desk.ok("mkdir -p h/config h/data; cp stored/installed.json h/data");
-    desk.ok("sed s/dc1/dc2/ stored/00-cluster.hcl >h/config/00-cluster.hcl");
+    desk.script("mkdir -p h/config h/data; cp stored/installed.json h/data").succeeds();
+    desk.script("sed s/dc1/dc2/ stored/00-cluster.hcl >h/config/00-cluster.hcl").succeeds();
     desk.rejects("setup -dir=h stored/client.bundle", "was edited");
-    desk.ok("cp stored/00-cluster.hcl h/config; tidings setup -dir=h stored/client.bundle");
+    desk.script("cp stored/00-cluster.hcl h/config; tidings setup -dir=h stored/client.bundle").succeeds();
 }
 
 fn check_stored_files(dir: &str) {
-    let Some((desk, _)) = Desk::with_cluster() else { return };
+    let (desk, _) = Desk::with_cluster();
     desk.0.link("stored", &format!("{}/tests/stored/{dir}", env!("CARGO_MANIFEST_DIR")));
-    desk.ok("mkdir -p old h/data; cp stored/cluster.json old; cp stored/installed.json h/data; tidings init -update -offline old");
+    desk.script("mkdir -p old h/data; cp stored/cluster.json old; cp stored/installed.json h/data; tidings init -update -offline old").succeeds();
     assert_eq!(desk.read("old/client.bundle"), desk.read("stored/client.bundle"));
     desk.rejects("setup -dir=h stored/first.bundle", "already has generation 2");
-    let config = desk.ok("tidings setup -dir=new server; grep -v ' hash ' new/config/00-cluster.hcl");
+    let config = desk
+        .script("tidings setup -dir=new server; grep -v ' hash ' new/config/00-cluster.hcl")
+        .succeeds()
+        .stdout;
     assert!(config.contains(&desk.read("stored/access.txt")), "{config}");
 }

@@ -7,6 +7,7 @@ use tidings_agent_access::sha256;
 use tidings_agent_runtime::util::text::hex;
 
 use super::Desk;
+use crate::kit::needs;
 
 const SETUP: &str = "tidings setup -dir=h server";
 const PERMISSION: &str = "h/data/allow-new-store";
@@ -25,7 +26,8 @@ fn edit(desk: &Desk, old: &str, new: &str) {
 
 #[test]
 fn an_invalid_bundle_leaves_nothing_behind() {
-    let Some((desk, _)) = Desk::with_cluster() else { return };
+    needs!(MANY_IPS);
+    let (desk, _) = Desk::with_cluster();
     let bundle = desk.read("server");
     for (text, message) in [
         (String::new(), "not a Tidings bundle"),
@@ -53,7 +55,8 @@ fn an_invalid_bundle_leaves_nothing_behind() {
 
 #[test]
 fn a_host_that_does_not_fit_is_left_alone() {
-    let Some((desk, ip)) = Desk::with_cluster() else { return };
+    needs!(MANY_IPS);
+    let (desk, ip) = Desk::with_cluster();
     for (file, text, message) in [
         ("data/keyring", "[]", "not set up from a bundle"),
         ("data/node-id", "", "not set up from a bundle"),
@@ -66,14 +69,14 @@ fn a_host_that_does_not_fit_is_left_alone() {
     ] {
         desk.0.write(&format!("h/{file}"), text);
         desk.rejects("setup -dir=h server", message);
-        desk.ok("rm -r h");
+        desk.script("rm -r h").succeeds();
     }
-    desk.ok(&format!("{SETUP}; tidings init -servers={ip} other"));
+    desk.script(&format!("{SETUP}; tidings init -servers={ip} other")).succeeds();
     desk.rejects("setup -dir=h c/client.bundle", "this host is a server");
-    desk.ok("tidings init -offline -add-server=127.0.0.2 c");
+    desk.script("tidings init -offline -add-server=127.0.0.2 c").succeeds();
     desk.rejects("setup -dir=h c/127.0.0.2.bundle", "for another server");
     for lost in ["config", "data"] {
-        desk.ok(&format!("{SETUP}; rm -r h/{lost}"));
+        desk.script(&format!("{SETUP}; rm -r h/{lost}")).succeeds();
         desk.rejects(&format!("setup -dir=h other/{ip}.bundle"), "belongs to another cluster");
     }
     let _taken = TcpListener::bind((ip, 8500)).unwrap();
@@ -82,37 +85,44 @@ fn a_host_that_does_not_fit_is_left_alone() {
 
 #[test]
 fn the_operators_settings_are_kept_and_cause_no_warning() {
-    let Some((desk, _)) = Desk::with_cluster() else { return };
+    needs!(MANY_IPS);
+    let (desk, _) = Desk::with_cluster();
     let own = "ui = false\nbackup_dir = \"elsewhere\"\naccess { token \"anonymous\" {} }\n";
     desk.0.write("h/config/mine.hcl", own);
-    let printed =
-        desk.ok(&format!("{SETUP}; tidings agent -check-config -config-dir=h/config -data-dir=h/data"));
+    let printed = desk
+        .script(&format!("{SETUP}; tidings agent -check-config -config-dir=h/config -data-dir=h/data"))
+        .succeeds()
+        .stdout;
     assert!(!printed.contains("Warning") && desk.read("h/config/mine.hcl") == own, "{printed}");
     desk.0.write("h/config/open.hcl", "access { default_policy = \"allow\" }");
-    assert!(desk.ok(SETUP).contains("turns off a protection"));
-    desk.ok("echo 'ui = true' >> h/config/00-cluster.hcl");
+    desk.script(SETUP).succeeds().stdout_has("turns off a protection");
+    desk.script("echo 'ui = true' >> h/config/00-cluster.hcl").succeeds();
     desk.rejects("setup -dir=h server", "was edited");
 }
 
 #[test]
 fn a_second_run_completes_one_that_stopped_at_any_file() {
-    let Some((desk, _)) = Desk::with_cluster() else { return };
-    desk.ok(&format!("umask 077; {SETUP}"));
+    needs!(MANY_IPS);
+    let (desk, _) = Desk::with_cluster();
+    desk.script(&format!("umask 077; {SETUP}")).succeeds();
     let complete = desk.files("h");
-    assert!(desk.ok(SETUP).starts_with("Already installed") && desk.files("h") == complete);
+    assert!(
+        desk.script(SETUP).succeeds().stdout.starts_with("Already installed") && desk.files("h") == complete
+    );
     for (path, _) in complete.iter().filter(|(_, (_, bytes))| !bytes.is_empty()) {
         let obstacle = path.with_file_name(format!(".{}.tmp", path.file_name().unwrap().display()));
-        desk.ok(&format!("umask 077; rm -r h; mkdir -p '{}'; ! {SETUP}", obstacle.display()));
+        desk.script(&format!("umask 077; rm -r h; mkdir -p '{}'; ! {SETUP}", obstacle.display())).succeeds();
         fs::remove_dir(&obstacle).unwrap();
         fs::write(obstacle, "half").unwrap();
-        desk.ok(SETUP);
+        desk.script(SETUP).succeeds();
         assert!(desk.files("h") == complete, "{}", path.display());
     }
 }
 
 #[test]
 fn only_a_fresh_first_bundle_on_a_new_server_allows_a_store() {
-    let Some((desk, _)) = Desk::with_cluster() else { return };
+    needs!(MANY_IPS);
+    let (desk, _) = Desk::with_cluster();
     edit(&desk, &desk.content("server")["creates_store_until"].to_string(), "1000");
     for (script, is_allowed) in [
         (SETUP.to_owned(), true),
@@ -122,41 +132,45 @@ fn only_a_fresh_first_bundle_on_a_new_server_allows_a_store() {
         ("tidings setup -dir=h edited".to_owned(), false),
         (format!("tidings init -renew -offline c; {SETUP}"), false),
     ] {
-        desk.ok(&format!("rm -rf h; {script}"));
+        desk.script(&format!("rm -rf h; {script}")).succeeds();
         assert_eq!(desk.path(PERMISSION).exists(), is_allowed, "{script}");
     }
 }
 
 #[test]
 fn a_retired_gossip_key_never_returns() {
-    let Some((desk, _)) = Desk::with_cluster() else { return };
-    desk.ok(&format!("{SETUP}; tidings setup -dir=off c/client.bundle; cp h/data/keyring old; cp -R c copy"));
-    desk.ok(r#"echo "[\"$(tidings keygen)\"]" | tee new > h/data/keyring"#);
+    needs!(MANY_IPS);
+    let (desk, _) = Desk::with_cluster();
+    desk.script(&format!(
+        "{SETUP}; tidings setup -dir=off c/client.bundle; cp h/data/keyring old; cp -R c copy"
+    ))
+    .succeeds();
+    desk.script(r#"echo "[\"$(tidings keygen)\"]" | tee new > h/data/keyring"#).succeeds();
     for change in [":", "tidings init -renew -offline c"] {
-        assert!(
-            desk.ok(&format!("{change}; {SETUP}; cmp new h/data/keyring"))
-                .contains("keeping this host's gossip key")
-        );
+        desk.script(&format!("{change}; {SETUP}; cmp new h/data/keyring"))
+            .succeeds()
+            .stdout_has("keeping this host's gossip key");
     }
-    desk.ok("tidings init -offline -keyring-file=new c; tidings setup -dir=off c/client.bundle; cmp new off/data/keyring");
+    desk.script("tidings init -offline -keyring-file=new c; tidings setup -dir=off c/client.bundle; cmp new off/data/keyring").succeeds();
     let [old, new] = ["old", "new"].map(|name| desk.read(name).replace(['[', ']'], ""));
     desk.0.write("h/data/keyring", &format!("[{new}, {old}]"));
-    assert!(desk.ok(SETUP).contains("still accepts a retired gossip key"));
+    desk.script(SETUP).succeeds().stdout_has("still accepts a retired gossip key");
     desk.0.write("h/data/keyring", &format!("[{old}, {new}]"));
-    desk.ok(&format!("{SETUP}; cmp new h/data/keyring"));
+    desk.script(&format!("{SETUP}; cmp new h/data/keyring")).succeeds();
     desk.rejects("init -offline -keyring-file=old c", "has retired");
-    desk.ok("rm off/data/keyring; for _ in 2 3 4; do tidings init -renew -offline copy; done");
+    desk.script("rm off/data/keyring; for _ in 2 3 4; do tidings init -renew -offline copy; done").succeeds();
     desk.rejects("setup -dir=off copy/client.bundle", "has retired");
 }
 
 #[test]
 fn a_retired_ca_never_returns() {
-    let Some((desk, ip)) = Desk::with_cluster() else { return };
-    desk.ok(&format!("{SETUP}; cp -R c copy; for stage in install use remove; do tidings init -offline -replace-ca=$stage c; done; {SETUP}"));
+    needs!(MANY_IPS);
+    let (desk, ip) = Desk::with_cluster();
+    desk.script(&format!("{SETUP}; cp -R c copy; for stage in install use remove; do tidings init -offline -replace-ca=$stage c; done; {SETUP}")).succeeds();
     for message in
         ["already has generation 4", "already has generation 4", "both are generation 4", "has retired"]
     {
-        desk.ok("tidings init -renew -offline copy");
+        desk.script("tidings init -renew -offline copy").succeeds();
         desk.rejects(&format!("setup -dir=h copy/{ip}.bundle"), message);
     }
 }
