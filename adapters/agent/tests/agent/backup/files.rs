@@ -3,7 +3,6 @@
 use std::fs;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use flate2::Compression;
 use flate2::read::{GzDecoder, GzEncoder};
@@ -12,9 +11,8 @@ use serde_json::{Value, json};
 use tidings_core::Time;
 use tidings_core::store::{Change, Commit, Entry, log};
 
-use crate::support::backup::{contents, entry, put, report, run, upload};
-use crate::support::recordings::start;
-use crate::support::web::request;
+use super::helpers::{backup, contents, entry, restore, set_key};
+use crate::kit::{Agent, Http as _, shell};
 
 fn stored() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored/0.2.0/backup.snap")
@@ -80,20 +78,18 @@ fn with_key(key: &'static [u8], index: u64) -> Vec<u8> {
 
 #[test]
 fn a_backup_of_0_2_0_is_restored() {
-    let dir = tempfile::tempdir().unwrap();
-    let (_agent, http) = start(dir.path(), "alpha", &["-store"]);
-    report(http, &["restore"], &stored());
+    let agent = Agent::named("alpha").store().start();
+    restore(&agent, "", &stored());
     let expected = json!({"app/db": ["MTAuMC4wLjE=", 42], "empty": [null, 0], "leader": ["b25l", 0]});
-    assert_eq!((json!(contents(http)), &entry(http, "leader")["LockIndex"]), (expected, &json!(1)));
+    assert_eq!((json!(contents(&agent)), &entry(&agent, "leader")["LockIndex"]), (expected, &json!(1)));
 }
 
 #[test]
 fn keys_of_the_agent_itself_are_saved_and_replaced_like_others() {
-    let dir = tempfile::tempdir().unwrap();
-    let (_agent, http) = start(dir.path(), "alpha", &["-store"]);
+    let agent = Agent::named("alpha").store().start();
     for key in [b"\0tidings/test/a", b"\0tidings/test/b"] {
-        assert_eq!(upload(http, "/v1/snapshot", &with_key(key, 1)).status, 200);
-        let files = unpack(&request(http, "GET", "/v1/snapshot", "").body);
+        agent.put("/v1/snapshot", with_key(key, 1)).send().ok();
+        let files = unpack(&agent.get("/v1/snapshot").send().body);
         let store = log::read(&files[1].1, Time::ZERO).store;
         assert!(store.with_prefix(b"").map(|entry| &entry.key[..]).eq([&key[..]]));
     }
@@ -101,25 +97,22 @@ fn keys_of_the_agent_itself_are_saved_and_replaced_like_others() {
 
 #[test]
 fn other_programs_verify_a_backup() {
-    let dir = tempfile::tempdir().unwrap();
-    let (_agent, http) = start(dir.path(), "alpha", &["-store"]);
-    put(http, "a", "1");
-    let index = report(http, &["backup"], &dir.path().join("a.snap"))["Index"].take();
+    let agent = Agent::named("alpha").store().start();
+    set_key(&agent, "a", "1");
+    let index = backup(&agent, &agent.path("a.snap"))["Index"].take();
     let script = "tar xzf a.snap && sha256sum -c SHA256SUMS && tar czf b.snap SHA256SUMS state.bin meta.json";
-    let output = Command::new("sh").args(["-c", script]).current_dir(&dir).output().unwrap();
-    assert_eq!(String::from_utf8_lossy(&output.stdout), "meta.json: OK\nstate.bin: OK\n");
-    let meta: Value = serde_json::from_slice(&fs::read(dir.path().join("meta.json")).unwrap()).unwrap();
-    let size = fs::metadata(dir.path().join("state.bin")).unwrap().len();
+    assert_eq!(shell(script).dir(agent.dir()).run().stdout, "meta.json: OK\nstate.bin: OK\n");
+    let meta: Value = serde_json::from_str(&agent.read("meta.json")).unwrap();
+    let size = fs::metadata(agent.path("state.bin")).unwrap().len();
     assert_eq!((&meta["Index"], &meta["Size"]), (&index, &json!(size)));
-    assert_eq!(report(http, &["restore", "-check"], &dir.path().join("b.snap"))["Index"], index);
+    assert_eq!(restore(&agent, "-check", &agent.path("b.snap"))["Index"], index);
 }
 
 #[test]
 fn a_file_that_is_no_complete_backup_changes_nothing() {
-    let dir = tempfile::tempdir().unwrap();
-    let (_agent, http) = start(dir.path(), "alpha", &["-store"]);
-    put(http, "a", "1");
-    let (before, good) = (entry(http, "a"), fs::read(stored()).unwrap());
+    let agent = Agent::named("alpha").store().start();
+    set_key(&agent, "a", "1");
+    let (before, good) = (entry(&agent, "a"), fs::read(stored()).unwrap());
     let files = unpack(&good);
     let (meta, state): (Value, _) = (serde_json::from_slice(&files[0].1).unwrap(), &files[1].1);
     let with = |field: &str, value: Value| {
@@ -132,7 +125,7 @@ fn a_file_that_is_no_complete_backup_changes_nothing() {
         files[at].1[20] ^= 1;
         pack(&files)
     };
-    let path = dir.path().join("bad.snap");
+    let path = agent.path("bad.snap");
     for (file, status, expected) in [
         (Vec::new(), 400, "not a backup"),
         (b"[]".to_vec(), 400, "tidings kv import"),
@@ -149,20 +142,25 @@ fn a_file_that_is_no_complete_backup_changes_nothing() {
         (with_key(b"", 1), 400, "contains an invalid entry"),
         (with_key(b"a", 1 << 60), 400, "is out of range"),
     ] {
-        let answer = upload(http, "/v1/snapshot", &file);
+        let answer = agent.put("/v1/snapshot", &file).send();
         assert!(answer.status == status && answer.text().contains(expected), "{expected}: {}", answer.text());
         fs::write(&path, file).unwrap();
-        let (exit, _, error) = run(http, &["restore"], &path);
-        assert!(exit == 1 && error.contains(expected) && error.contains("bad.snap"), "{expected}: {error}");
+        agent
+            .command("restore")
+            .arg(&path)
+            .run_in_process()
+            .fails_with(1)
+            .stderr_has(expected)
+            .stderr_has("bad.snap");
     }
     for at in 0..good.len() {
-        assert_eq!(upload(http, "/v1/snapshot", &good[..at]).status, 400, "cut at {at}");
+        assert_eq!(agent.put("/v1/snapshot", &good[..at]).send().status, 400, "cut at {at}");
     }
     // Not gzip's header, nor the unused bits before its checksum: they are no part of the contents.
     for at in (10..good.len()).filter(|at| *at != good.len() - 9) {
         let mut file = good.clone();
         file[at] ^= 0xff;
-        assert_eq!(upload(http, "/v1/snapshot", &file).status, 400, "altered at {at}");
+        assert_eq!(agent.put("/v1/snapshot", &file).send().status, 400, "altered at {at}");
     }
-    assert_eq!((entry(http, "a"), contents(http).len()), (before, 1));
+    assert_eq!((entry(&agent, "a"), contents(&agent).len()), (before, 1));
 }

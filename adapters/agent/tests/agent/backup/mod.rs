@@ -1,6 +1,8 @@
 //! Backup and restore, with every backend and through an agent that forwards.
 
+mod etcd;
 mod files;
+mod helpers;
 mod recovery;
 mod scheduled;
 
@@ -8,34 +10,28 @@ use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 
-use tidings_test_support::wait::poll;
-
-use crate::support::backup::{contents, lock, put, report, round_trip, upload};
-use crate::support::recordings::start;
-use crate::support::start_alpha;
-use crate::support::web::request;
+use self::helpers::{backup, contents, lock, restore, round_trip, set_key};
+use crate::kit::{Agent, Http as _};
 
 #[test]
 fn a_store_in_memory_is_restored() {
-    let dir = tempfile::tempdir().unwrap();
-    let agent = start_alpha(dir.path(), &["-dev", "-http-addr=127.0.0.1:0", "-dns-addr=127.0.0.1:0"]);
-    round_trip(agent.shown("HTTP addr"), dir.path());
+    let agent = Agent::named("alpha").arg("-dev").dns().start();
+    round_trip(&agent, agent.dir());
 }
 
 #[test]
 fn a_store_on_disk_is_restored_through_another_agent_and_atomically() {
     let dir = tempfile::tempdir().unwrap();
-    let (host, direct) = start(dir.path(), "host", &["-store"]);
-    let port = request(direct, "GET", "/v1/agent/self", "").json()["Member"]["Port"].take();
-    let (other, http) = start(dir.path(), "other", &[&format!("-join=127.0.0.1:{port}")]);
-    round_trip(http, dir.path());
-    assert_eq!(request(http, "GET", "/v1/snapshot", "").headers["content-type"], "application/x-gzip");
+    let host = Agent::named("host").store().dir(&dir).start();
+    let other = Agent::named("other").data_dir().dir(&dir).arg(format!("-join={}", host.gossip())).start();
+    round_trip(&other, dir.path());
+    assert_eq!(other.get("/v1/snapshot").send().headers["content-type"], "application/x-gzip");
 
-    put(http, "same", "before");
-    put(http, "added", "before");
-    let before = contents(http);
-    report(http, &["restore"], &dir.path().join("store.snap"));
-    let after = contents(http);
+    set_key(&other, "same", "before");
+    set_key(&other, "added", "before");
+    let before = contents(&other);
+    restore(&other, "", &dir.path().join("store.snap"));
+    let after = contents(&other);
     assert!(before != after);
     drop((other, host));
     // A crash before the last byte of the restore was written.
@@ -43,31 +39,28 @@ fn a_store_on_disk_is_restored_through_another_agent_and_atomically() {
     for (name, len, expected) in [("complete", log.len(), after), ("torn", log.len() - 1, before)] {
         fs::create_dir(dir.path().join(name)).unwrap();
         fs::write(dir.path().join(name).join("store.log"), &log[..len]).unwrap();
-        let (_agent, http) = start(dir.path(), name, &["-store"]);
-        assert!(contents(http) == expected, "{name}");
+        let agent = Agent::named(name).store().dir(&dir).start();
+        assert!(contents(&agent) == expected, "{name}");
     }
 }
 
 #[test]
 fn tokens_grow_after_a_restore_into_a_new_store() {
-    let dir = tempfile::tempdir().unwrap();
-    let ((_old, old), (_new, new)) =
-        (start(dir.path(), "old", &["-store"]), start(dir.path(), "new", &["-store"]));
+    let [old, new] = ["old", "new"].map(|name| Agent::named(name).store().start());
     // Far ahead of the clock, and without a key that would show it.
-    request(old, "PUT", &format!("/v1/txn?above={}", 1_u64 << 50), "[]");
-    let (_, token) = lock(old, "job", "delete");
-    let file = dir.path().join("empty.snap");
-    assert_eq!(report(old, &["backup"], &file)["Keys"], 0);
-    report(new, &["restore"], &file);
-    assert!(lock(new, "job", "delete").1 > token);
+    old.put(&format!("/v1/txn?above={}", 1_u64 << 50), "[]").send();
+    let (_, token) = lock(&old, "job", "delete");
+    let file = old.path("empty.snap");
+    assert_eq!(backup(&old, &file)["Keys"], 0);
+    restore(&new, "", &file);
+    assert!(lock(&new, "job", "delete").1 > token);
 }
 
 #[test]
 fn uploads_are_bounded_in_size_and_number() {
-    let dir = tempfile::tempdir().unwrap();
-    let (_agent, http) = start(dir.path(), "alpha", &["-store"]);
+    let agent = Agent::named("alpha").store().start();
     let announce = |len: u64| {
-        let mut stream = TcpStream::connect(http).unwrap();
+        let mut stream = TcpStream::connect(agent.http()).unwrap();
         let head = format!(
             "PUT /v1/snapshot HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\nContent-Length: {len}\r\n\r\n"
         );
@@ -80,15 +73,9 @@ fn uploads_are_bounded_in_size_and_number() {
     let first = announce(1 << 20);
     assert_eq!((&*first.0, &*announce(10).0), ("100", "429"));
     drop(first);
-    poll(|| {
-        if upload(http, "/v1/snapshot", b"").status != 429 {
-            Ok(())
-        } else {
-            Err("the first upload is never given up".to_owned())
-        }
-    });
+    agent.put("/v1/snapshot", "").until(|response| response.status != 429);
 
-    let file = request(http, "GET", "/v1/snapshot", "").body;
+    let file = agent.get("/v1/snapshot").send().body;
     let size = file.len();
     for (id, range, claimed, status) in [
         ("a", 0..10, 1 << 30, 400),
@@ -102,6 +89,6 @@ fn uploads_are_bounded_in_size_and_number() {
         ("b", 0..size, size, 200),
     ] {
         let path = format!("/v1/snapshot?upload={id}&offset={}&size={claimed}", range.start);
-        assert_eq!(upload(http, &path, &file[range]).status, status, "{path}");
+        assert_eq!(agent.put(&path, &file[range]).send().status, status, "{path}");
     }
 }
