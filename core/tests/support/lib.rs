@@ -6,11 +6,8 @@ pub mod driver;
 #[cfg(feature = "linear")]
 pub mod linear;
 pub mod loopback;
-#[cfg(feature = "process")]
 pub mod process;
 pub mod reference;
 pub mod replay;
-#[cfg(feature = "process")]
-pub mod server;
 pub mod skip;
 pub mod wait;

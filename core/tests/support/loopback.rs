@@ -10,8 +10,6 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::{LazyLock, Mutex};
 
-use crate::skip::skipped;
-
 /// The process that binds this port owns the address until it exits.
 const CLAIM: u16 = 20_000;
 
@@ -35,18 +33,9 @@ pub fn has_many_ips() -> bool {
     *HAS_MANY
 }
 
-/// As [`has_many_ips`], but reports the calling test as skipped if the result is `false`.
-pub fn many_ips_or_skip() -> bool {
-    let has_many = has_many_ips();
-    if !has_many {
-        skipped("loopback-addresses", "this machine has no loopback address other than 127.0.0.1");
-    }
-    has_many
-}
-
-/// An address that no other test has, neither in this process nor in others. Call [`many_ips_or_skip`] first.
+/// An address that no other test has, neither in this process nor in others. It requires [`has_many_ips`].
 pub fn own_ip() -> Ipv4Addr {
-    assert!(has_many_ips(), "this test must call `many_ips_or_skip`, or use `own_addr`");
+    assert!(has_many_ips(), "this test must declare that it needs `MANY_IPS`, or use `own_addr`");
     // Processes begin at different places, so that they seldom meet.
     let ips = (0..1 << 22).map(|n| {
         let [_, high, middle, low] = (std::process::id().wrapping_mul(64) + n).to_be_bytes();

@@ -1,16 +1,10 @@
 //! Skipping tests that the machine cannot run, in a way that CI notices.
 
 use std::io::Write as _;
-use std::process::{Command, Stdio};
 
-/// Whether an external program is installed; the arguments make it exit at once. If not, the test is [`skipped`].
-pub fn is_here(program: &str, words: &str, package: &str) -> bool {
-    let mut command = Command::new(program);
-    let is_here = command.arg(words).stdout(Stdio::null()).stderr(Stdio::null()).status().is_ok();
-    if !is_here {
-        skipped(package, &format!("`{program}` is not installed"));
-    }
-    is_here
+/// Whether `TIDINGS_FULL` asks for the slow tests and for all seeds, as in CI.
+pub fn is_full_run() -> bool {
+    std::env::var_os("TIDINGS_FULL").is_some_and(|value| !value.is_empty() && value != "0")
 }
 
 /// Reports that the calling test is skipped because the machine lacks a capability, such as `namespaces` or the name of a

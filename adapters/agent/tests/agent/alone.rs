@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use crate::kit::recordings::{self, Indexes};
-use crate::kit::wait::{TIMEOUT, poll_within};
-use crate::kit::{Agent, Command, Http as _, assert_contains, needs};
+use crate::support::recordings::{self, Indexes};
+use crate::support::wait::{TIMEOUT, poll_within};
+use crate::support::{Agent, Command, Http as _, assert_contains, needs};
 
 #[tokio::test]
 async fn keys_sessions_and_transactions_go_as_recorded() {

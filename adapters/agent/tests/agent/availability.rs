@@ -7,9 +7,9 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use socket2::SockRef;
 
-use crate::kit::needs::Need;
-use crate::kit::wait::TIMEOUT;
-use crate::kit::{Agent, Http as _, Response, assert_contains, needs};
+use crate::support::needs::Need;
+use crate::support::wait::TIMEOUT;
+use crate::support::{Agent, Http as _, Response, assert_contains, needs};
 
 /// A DNS query for the A records of `web.service.consul`.
 const QUESTION: &[u8] = b"\0\x01\x01\0\0\x01\0\0\0\0\0\0\x03web\x07service\x06consul\0\0\x01\0\x01";

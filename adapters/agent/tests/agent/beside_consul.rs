@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use tidings::log::Level;
 
-use crate::kit::{Agent, Http as _};
+use crate::support::{Agent, Http as _};
 
 /// consul-esm watches nodes without an agent, and reports how their checks fare by transactions.
 #[tokio::test]

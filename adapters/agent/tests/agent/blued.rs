@@ -13,8 +13,8 @@ use tidings_tokio::{Events, Notice, QueryItem};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use crate::kit::wait::{self, TIMEOUT};
-use crate::kit::{Agent, AgentBuilder, Cluster, Http as _, InProcessAgent, Response};
+use crate::support::wait::{self, TIMEOUT};
+use crate::support::{Agent, AgentBuilder, Cluster, Http as _, InProcessAgent, Response};
 
 const REST: &str = "-rest-addr=127.0.0.1:0";
 

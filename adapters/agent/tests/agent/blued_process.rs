@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use serde_json::json;
 
-use crate::kit::{Agent, Http as _};
+use crate::support::{Agent, Http as _};
 
 #[test]
 fn a_start_that_cannot_work_prints_why_in_one_line() {

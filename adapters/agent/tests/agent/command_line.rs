@@ -7,7 +7,7 @@ use bytes::Bytes;
 use tidings_client::protocol::{Member, QueryRecord, QueryRecordKind};
 
 use crate::golden::agent::{MockAgent, Script};
-use crate::kit::{Output, assert_contains, tidings};
+use crate::support::{Output, assert_contains, tidings};
 
 fn member(name: &str, status: &str) -> Member {
     Member { name: name.to_owned(), status: status.to_owned(), ..Member::default() }

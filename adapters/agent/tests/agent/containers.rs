@@ -7,9 +7,9 @@ use std::os::unix::net::UnixListener;
 
 use serde_json::json;
 
-use crate::kit::needs::Need;
-use crate::kit::wait::{TIMEOUT, poll};
-use crate::kit::{Agent, AgentBuilder, needs, shell};
+use crate::support::needs::Need;
+use crate::support::wait::{TIMEOUT, poll};
+use crate::support::{Agent, AgentBuilder, needs, shell};
 
 const CONTAINERS: Need =
     Need::Capability("namespaces", "`unshare --mount --pid` is not allowed", || unshare().is_some());

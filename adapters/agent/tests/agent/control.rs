@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;
 
-use crate::kit::wait::TIMEOUT;
-use crate::kit::{Agent, Cluster, Http as _, Request, assert_contains, tidings};
+use crate::support::wait::TIMEOUT;
+use crate::support::{Agent, Cluster, Http as _, Request, assert_contains, tidings};
 
 /// An answer that goes on.
 struct Lines {

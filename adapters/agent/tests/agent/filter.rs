@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use tidings::filter::schema::{Field, Fields, Kind, field};
 use tidings::filter::{EXPRESSION_BYTES_MAX, Filter, NESTING_MAX, PATTERNS_MAX, selectors};
 
-use crate::kit::recordings::differences::recorded;
+use crate::support::recordings::differences::recorded;
 
 const PREFIX: &str = "Failed to create boolean expression evaluator: ";
 

@@ -4,7 +4,7 @@ use std::fs;
 use std::net::TcpListener;
 use std::process::Stdio;
 
-use crate::kit::{Agent, needs, own_ip, tidings};
+use crate::support::{Agent, needs, own_ip, tidings};
 
 #[test]
 fn requested_help_goes_to_stdout_unless_a_script_for_serf_captures_stderr() {

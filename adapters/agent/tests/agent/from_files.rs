@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use serde_json::{Value, json};
 
-use crate::kit::{Agent, AgentBuilder, Http as _, Response, wait};
+use crate::support::{Agent, AgentBuilder, Http as _, Response, wait};
 
 /// The configuration file that most tests change.
 const FILE: &str = "conf/a.json";

@@ -5,8 +5,8 @@ use std::net::TcpStream;
 
 use serde_json::Value;
 
-use crate::kit::wait::{TIMEOUT, until};
-use crate::kit::{Agent, Command, PROGRAM, needs, own_addr};
+use crate::support::wait::{TIMEOUT, until};
+use crate::support::{Agent, Command, PROGRAM, needs, own_addr};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 

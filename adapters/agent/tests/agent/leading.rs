@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use tidings_test_support::process::ps_column;
 
 use crate::commands::{entries, is_silent};
-use crate::kit::wait::until;
-use crate::kit::{Agent, Command, needs};
+use crate::support::wait::until;
+use crate::support::{Agent, Command, needs};
 
 /// Beats for as long as it runs, and ends by force only. Its group gets the signal of a password prompt.
 const BEATS: &str = "trap '' TERM TTIN; kill -TTIN 0; while :; do echo >> beats; sleep 0.02; done";

@@ -7,8 +7,8 @@ use tidings_client::protocol::{Event, Handshake, Message as _, Request, Response
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use crate::kit::wait::TIMEOUT;
-use crate::kit::{Agent, Command, needs};
+use crate::support::wait::TIMEOUT;
+use crate::support::{Agent, Command, needs};
 
 fn encoded(requests: impl IntoIterator<Item = Request>) -> Vec<u8> {
     let mut out = Vec::new();

@@ -1,5 +1,5 @@
-//! Tests of real agents and their commands that need only Rust. They share one program, so that tests that wait overlap
-//! with tests that compute.
+//! Tests of real agents and their commands, with one module for each feature. They share one program, so that tests that
+//! wait overlap with tests that compute.
 
 mod access;
 mod alone;
@@ -27,8 +27,6 @@ mod golden;
 mod handlers;
 mod http;
 mod json_logs;
-#[path = "../support/kit/mod.rs"]
-mod kit;
 mod leading;
 mod limits;
 mod monitoring;

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 use tidings_test_support::process::ps_column;
 
-use crate::kit::wait::poll;
-use crate::kit::{Agent, Http as _, access};
 use crate::store_tls::{CA, SERVER, create_certificates, settings};
+use crate::support::wait::poll;
+use crate::support::{Agent, Http as _, access};
 
 const PAGE: &str = include_str!("../../docs/monitoring.md");
 const ALERTS: &str = include_str!("../../packaging/monitoring/alerts.yml");

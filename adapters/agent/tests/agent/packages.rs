@@ -4,8 +4,8 @@ use std::fs;
 use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
 
-use crate::kit::wait::until;
-use crate::kit::{Agent, Command, Http as _, PROGRAM, tidings};
+use crate::support::wait::until;
+use crate::support::{Agent, Command, Http as _, PROGRAM, tidings};
 
 #[test]
 fn the_sample_configuration_is_valid_with_all_its_examples() {

@@ -9,8 +9,8 @@ use tidings_core::Event;
 use tidings_tokio::Notice;
 use tokio::time::{sleep, timeout};
 
-use crate::kit::Agent;
-use crate::kit::wait::{TIMEOUT, until_async};
+use crate::support::Agent;
+use crate::support::wait::{TIMEOUT, until_async};
 
 /// Ample time for a member to decline by mistake.
 const LATER: Duration = Duration::from_millis(500);

@@ -12,7 +12,7 @@ use tidings_core::Config;
 use tidings_tokio::{Options, spawn};
 use tokio::net::TcpListener;
 
-use crate::kit::{self, Command, Http as _, PROGRAM};
+use crate::support::{self, Command, Http as _, PROGRAM};
 
 #[tokio::test]
 async fn a_server_takes_its_settings_one_by_one() {
@@ -62,7 +62,7 @@ async fn errors_of_the_start_become_texts() {
 
 #[test]
 fn a_script_uses_keys_sessions_and_locks() {
-    let agent = kit::Agent::named("alpha").store().start();
+    let agent = support::Agent::named("alpha").store().start();
     Command::new("sh")
         .args([concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/store.sh"), PROGRAM])
         .env("TIDINGS_HTTP_ADDR", agent.http().to_string())

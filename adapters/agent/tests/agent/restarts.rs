@@ -4,8 +4,8 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::json;
 
-use crate::kit::wait::poll;
-use crate::kit::{Agent, AgentBuilder, Http as _};
+use crate::support::wait::poll;
+use crate::support::{Agent, AgentBuilder, Http as _};
 
 fn unit_setting(key: &str) -> &'static str {
     let mut lines = include_str!("../../packaging/tidings.service").lines().rev();

@@ -7,7 +7,7 @@ use std::net::TcpStream;
 use serde_json::{Value, json};
 use tidings_test_support::process::ps_column;
 
-use crate::kit::{Agent, Http as _, Process, own_addr, shell};
+use crate::support::{Agent, Http as _, Process, own_addr, shell};
 
 /// Processor time so far, in clock ticks. Unlike elapsed time, it hardly depends on how busy the machine is.
 fn ticks(process: &Process) -> u64 {

@@ -6,8 +6,8 @@ use std::path::Path;
 use serde_json::{Value, json};
 use tidings_client::discovery::Discovery;
 
-use crate::kit::wait::{TIMEOUT, poll_async};
-use crate::kit::{Agent, Http as _, own_addr, tidings};
+use crate::support::wait::{TIMEOUT, poll_async};
+use crate::support::{Agent, Http as _, own_addr, tidings};
 
 async fn register(agent: &Agent, service: Value) {
     agent.put("/v1/agent/service/register", service).await.ok();

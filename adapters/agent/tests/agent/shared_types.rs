@@ -5,7 +5,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tidings_client::consul::{Check, HealthEntry, KvEntry, Node, Session};
 
-use crate::kit::{Agent, Http as _};
+use crate::support::{Agent, Http as _};
 
 #[track_caller]
 fn read_back<T: DeserializeOwned + Serialize>(json: &Value) -> Vec<T> {

@@ -3,8 +3,8 @@
 
 use std::fs;
 
-use crate::kit::wait::poll;
-use crate::kit::{Agent, AgentBuilder, Http as _, needs, own_addr};
+use crate::support::wait::poll;
+use crate::support::{Agent, AgentBuilder, Http as _, needs, own_addr};
 
 /// An agent without HTTP that keeps `NAME.snap`.
 fn with_snapshot(name: &str) -> AgentBuilder {

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::kit::{Agent, AgentBuilder, Http as _};
+use crate::support::{Agent, AgentBuilder, Http as _};
 
 fn dev_agent() -> AgentBuilder {
     Agent::named("alpha").arg("-dev").dns()

@@ -15,8 +15,8 @@ use tidings_core::serf::told::DeliveredEvents;
 use tidings_core::{Config, Input, LamportTime, Node, Restored, Time};
 use tidings_tokio::Options;
 
-use crate::kit::wait::{until, until_async};
-use crate::kit::{Agent, AgentBuilder, Http as _};
+use crate::support::wait::{until, until_async};
+use crate::support::{Agent, AgentBuilder, Http as _};
 
 /// Written by the agent of commit da6d756. Each later release has a folder in it.
 const STORED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored");

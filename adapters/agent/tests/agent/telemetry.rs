@@ -7,8 +7,8 @@ use std::path::Path;
 
 use serde_json::json;
 
-use crate::kit::wait::TIMEOUT;
-use crate::kit::{Agent, AgentBuilder, own_addr};
+use crate::support::wait::TIMEOUT;
+use crate::support::{Agent, AgentBuilder, own_addr};
 
 /// An agent that serves no HTTP, like Serf's.
 fn like_serf(name: &str) -> AgentBuilder {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::kit::{Agent, Cluster, Command, Http as _, assert_contains, needs, shell};
+use crate::support::{Agent, Cluster, Command, Http as _, assert_contains, needs, shell};
 
 #[test]
 fn a_key_survives_a_restart() {

@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::json;
 use tidings_agent_daemon::agent::COMMIT;
 
-use crate::kit::{Agent, Http as _, tidings};
+use crate::support::{Agent, Http as _, tidings};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 

@@ -6,8 +6,8 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::kit::wait::poll;
-use crate::kit::{Agent, Command, PROGRAM, needs, shell, tidings};
+use crate::support::wait::poll;
+use crate::support::{Agent, Command, PROGRAM, needs, shell, tidings};
 
 /// The flag for an RPC socket named `rpc` in this directory.
 fn rpc_flag(dir: &Path) -> String {

@@ -5,6 +5,8 @@
 
 mod acls;
 mod harness;
+#[path = "../support/program.rs"]
+mod program;
 mod random;
 mod replicas;
 mod single;

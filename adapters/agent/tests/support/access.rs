@@ -1,4 +1,4 @@
-//! Helpers of the `access` tests that both programs use.
+//! Tokens and policies for tests of access control. Each secret is derived from the name of its token.
 
 use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};

@@ -1,44 +1,47 @@
-//! The harness of the `agent` and `system` test programs.
-#![allow(dead_code, reason = "each program uses a part")]
+//! The test kit: one way to start an agent or a cluster, to run a command, to send a request and to wait.
+//!
+//! ```ignore
+//! let agent = Agent::named("alone").store().start();
+//! agent.command("kv get a").fails_with(2);
+//! agent.put("/v1/kv/a", "1").send().ok();
+//! assert_eq!(agent.command("kv get a").succeeds().stdout, "1\n");
+//! ```
+//!
+//! When a test fails, the kit prints its last commands and requests, and the end of each agent's log.
+#![allow(dead_code, unused_imports, reason = "each test program uses only a part of the kit")]
 
 pub(crate) mod access;
-mod agents;
-pub(crate) mod availability;
-pub(crate) mod backup;
-pub(crate) mod cluster;
-pub(crate) mod commands;
-pub(crate) mod datacenters;
-pub(crate) mod differences;
-pub(crate) mod dns;
-pub(crate) mod doctor;
-pub(crate) mod drop_in;
-pub(crate) mod leading;
-pub(crate) mod limits;
+mod agent;
+mod builder;
+mod cluster;
+mod command;
+pub(crate) mod etcd;
+mod host;
+mod http;
+mod in_process;
+pub(crate) mod needs;
+mod output;
+mod process;
 mod program;
 pub(crate) mod recordings;
-pub(crate) mod replicated;
-pub(crate) mod snapshot;
-pub(crate) mod start;
-pub(crate) mod store;
-mod talk;
-pub(crate) mod tls;
-pub(crate) mod unrecorded;
-pub(crate) mod watching;
-pub(crate) mod web;
+mod response;
+pub(crate) mod sandbox;
+mod server;
+mod transcript;
 
-#[allow(unused_imports)]
-pub(crate) use agents::{Cluster, Spec, agent, cluster};
-#[allow(unused_imports)]
-pub(crate) use program::{Agent, start_alpha, start_tidings};
-#[allow(unused_imports)]
-pub(crate) use talk::{Talk, VERSIONS};
-#[allow(unused_imports)]
-pub(crate) use tidings_test_support::loopback::{many_ips_or_skip, own_addr, own_ip};
-#[allow(unused_imports)]
-pub(crate) use tidings_test_support::process::{Process, ps_column};
-#[allow(unused_imports)]
-pub(crate) use tidings_test_support::server::{Host, Server};
-#[allow(unused_imports)]
-pub(crate) use tidings_test_support::skip::{is_here, skipped};
-#[allow(unused_imports)]
-pub(crate) use tidings_test_support::wait::until;
+pub(crate) use tidings_test_support::loopback::{own_addr, own_ip, own_port};
+pub(crate) use tidings_test_support::wait;
+
+pub(crate) use self::agent::Agent;
+pub(crate) use self::builder::AgentBuilder;
+pub(crate) use self::cluster::{Cluster, ClusterBuilder};
+pub(crate) use self::command::{Command, shell, tidings};
+pub(crate) use self::host::Host;
+pub(crate) use self::http::{Http, Request, Unanswered};
+pub(crate) use self::in_process::InProcessAgent;
+pub(crate) use self::needs::needs;
+pub(crate) use self::output::{Output, assert_contains};
+pub(crate) use self::process::Process;
+pub(crate) use self::program::PROGRAM;
+pub(crate) use self::response::Response;
+pub(crate) use self::server::Server;

@@ -14,13 +14,13 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
-use crate::kit::wait::poll;
-use crate::kit::{Agent, Cluster, Command, PROGRAM, needs, own_ip};
+use crate::support::wait::poll;
+use crate::support::{Agent, Cluster, Command, PROGRAM, needs, own_ip};
 
 /// The need for the program that a variable names.
 macro_rules! named_by {
     ($variable:literal) => {
-        crate::kit::needs::Need::Capability(
+        crate::support::needs::Need::Capability(
             "consul-clients",
             concat!($variable, " is not set; see the top of this test's file"),
             || std::env::var_os($variable).is_some(),

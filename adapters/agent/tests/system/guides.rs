@@ -19,9 +19,9 @@ use std::{fs, thread};
 use tempfile::TempDir;
 use tidings_test_support::skip::skipped;
 
-use crate::kit::needs::Need;
-use crate::kit::wait::poll;
-use crate::kit::{Command, PROGRAM, needs};
+use crate::support::needs::Need;
+use crate::support::wait::poll;
+use crate::support::{Command, PROGRAM, needs};
 
 /// In this machine's own network, the pages would send commands to whatever agent runs there.
 const ISOLATION: Need =

@@ -8,9 +8,9 @@ use tidings_agent_acl::model::{Kind, NEVER};
 
 use super::matrix::{FLAGS, ROUTES, Things, check_request, policies, rows};
 use super::{LOOKUP, connect};
-use crate::kit::access::{OPERATOR, config, secret};
-use crate::kit::wait::{TIMEOUT, until};
-use crate::kit::{Agent, Http as _, Response};
+use crate::support::access::{OPERATOR, config, secret};
+use crate::support::wait::{TIMEOUT, until};
+use crate::support::{Agent, Http as _, Response};
 
 /// Extends [`ROUTES`].
 const API_ROUTES: &str = r#"

@@ -7,9 +7,9 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::json;
 
 use super::{DEV, LOOKUP, NO_TOKEN, assert_refused, reload};
-use crate::kit::access::{OPERATOR, config, hash, secret};
-use crate::kit::wait::until;
-use crate::kit::{Agent, Http as _, Response, tidings};
+use crate::support::access::{OPERATOR, config, hash, secret};
+use crate::support::wait::until;
+use crate::support::{Agent, Http as _, Response, tidings};
 
 const PUBLIC: &str = r#"key_prefix "public/" { policy = "read" }"#;
 

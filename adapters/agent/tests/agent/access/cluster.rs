@@ -7,9 +7,9 @@ use tidings_core::wire::msgpack::{Dialect, Writer};
 use tidings_test_support::process::ps_column;
 
 use super::{assert_refused, reload};
-use crate::kit::access::{OPERATOR, config, hash, hex, proof, secret};
-use crate::kit::wait::TIMEOUT;
-use crate::kit::{Agent, Http as _, Response};
+use crate::support::access::{OPERATOR, config, hash, hex, proof, secret};
+use crate::support::wait::TIMEOUT;
+use crate::support::{Agent, Http as _, Response};
 
 const CI: &str = r#"key_prefix "app/" { policy = "write" } session "beta" { policy = "write" }"#;
 pub(super) const STORE: &str = "-store -data-dir=data -log-level=debug";

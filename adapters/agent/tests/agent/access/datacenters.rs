@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 
 use super::{LOOKUP, NO_TOKEN, assert_refused, register, reload};
 use crate::dns::client::Question;
-use crate::kit::access::{OPERATOR, config};
-use crate::kit::{Agent, Http as _, own_addr};
+use crate::support::access::{OPERATOR, config};
+use crate::support::{Agent, Http as _, own_addr};
 
 const CI: &str = r#"key_prefix "app/" { policy = "write" }"#;
 const NOT_G2: &str = r#"node_prefix "" { policy = "read" } node "g2" { policy = "deny" }"#;

@@ -4,9 +4,9 @@ use serde_json::{Value, json};
 
 use super::cluster::{STORE, join};
 use super::{NO_TOKEN, register, reload};
-use crate::kit::access::{OPERATOR, config, hash};
-use crate::kit::wait::{poll_async, until};
-use crate::kit::{Agent, Http as _};
+use crate::support::access::{OPERATOR, config, hash};
+use crate::support::wait::{poll_async, until};
+use crate::support::{Agent, Http as _};
 
 const APP: &str = r#"key_prefix "app/" { policy = "write" }"#;
 const READ_APP: &str = r#"key_prefix "app/" { policy = "read" }"#;

@@ -10,8 +10,8 @@ use tidings_client::protocol::{Event, Query, StreamRecord};
 
 use super::{DEV, LOOKUP, NO_TOKEN, assert_refused, connect, read_until, register, reload};
 use crate::dns::client::Question;
-use crate::kit::access::{OPERATOR, config, hash, secret};
-use crate::kit::{Agent, Http as _, Response, own_addr};
+use crate::support::access::{OPERATOR, config, hash, secret};
+use crate::support::{Agent, Http as _, Response, own_addr};
 
 const WEB: &str = r#"service "web" { policy = "write" } node "alpha" { policy = "read" }"#;
 

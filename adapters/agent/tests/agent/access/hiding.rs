@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use super::{DEV, LOOKUP, NO_TOKEN, assert_refused, create_session, register, reload};
-use crate::kit::access::{OPERATOR, config};
-use crate::kit::{Agent, Http as _, Response};
+use crate::support::access::{OPERATOR, config};
+use crate::support::{Agent, Http as _, Response};
 
 const FILTERED: &str = "x-consul-results-filtered-by-acls";
 const WARNING: &str = "x-tidings-warning";

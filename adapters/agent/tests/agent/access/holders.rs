@@ -5,9 +5,9 @@ use serde_json::{Value, json};
 
 use super::NO_TOKEN;
 use super::cluster::{STORE, join};
-use crate::kit::access::{OPERATOR, config};
-use crate::kit::wait::until;
-use crate::kit::{Agent, Http as _};
+use crate::support::access::{OPERATOR, config};
+use crate::support::wait::until;
+use crate::support::{Agent, Http as _};
 
 fn lease(node: &Agent) -> String {
     let created =

@@ -8,8 +8,8 @@ use tidings_client::protocol::{Command, Event, MembersFiltered, Query};
 use tidings_client::{Client, Error};
 
 use super::{NO_TOKEN, connect, create_session, register};
-use crate::kit::access::{OPERATOR, config};
-use crate::kit::{Agent, Http as _, Response};
+use crate::support::access::{OPERATOR, config};
+use crate::support::{Agent, Http as _, Response};
 
 pub(super) const FLAGS: &str = "-dev -dns-addr=127.0.0.1:0 -rest-addr=127.0.0.1:0";
 const KINDS: [&str; 10] =

@@ -19,8 +19,8 @@ use std::net::TcpStream;
 use serde_json::{Value, json};
 use tidings_client::{Client, Error};
 
-use crate::kit::access::{OPERATOR, secret};
-use crate::kit::{Agent, Command, Http as _, Request, Response};
+use crate::support::access::{OPERATOR, secret};
+use crate::support::{Agent, Command, Http as _, Request, Response};
 
 const NO_TOKEN: &str = "";
 const LOOKUP: &str = r#"node_prefix "" { policy = "read" } service_prefix "" { policy = "read" }"#;

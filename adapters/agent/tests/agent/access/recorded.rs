@@ -6,9 +6,9 @@ use serde_json::{Value, json};
 
 use super::matrix::{self, Things};
 use super::{DEV, LOOKUP, NO_TOKEN, create_session, reload};
-use crate::kit::access::{OPERATOR, config, secret};
-use crate::kit::recordings::differences::{reason, recorded};
-use crate::kit::{Agent, Http as _, Response};
+use crate::support::access::{OPERATOR, config, secret};
+use crate::support::recordings::differences::{reason, recorded};
+use crate::support::{Agent, Http as _, Response};
 
 /// What is compared of a body: a text up to its first colon, and of JSON what is empty, and which keys and services
 /// it names.

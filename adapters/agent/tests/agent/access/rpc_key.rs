@@ -5,9 +5,9 @@ use tidings_client::{Client, Error};
 use tokio::time::timeout;
 
 use super::{LOOKUP, NO_TOKEN, connect, reload};
-use crate::kit::access::{OPERATOR, config, secret};
-use crate::kit::wait::TIMEOUT;
-use crate::kit::{Agent, Http as _, Output};
+use crate::support::access::{OPERATOR, config, secret};
+use crate::support::wait::TIMEOUT;
+use crate::support::{Agent, Http as _, Output};
 
 fn with_key(config: &Value, key: &str) -> Value {
     let mut config = config.clone();

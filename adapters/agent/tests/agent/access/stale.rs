@@ -2,8 +2,8 @@
 
 use super::cluster::{STORE, join};
 use super::{NO_TOKEN, reload};
-use crate::kit::access::{OPERATOR, config};
-use crate::kit::{Agent, Http as _, Response};
+use crate::support::access::{OPERATOR, config};
+use crate::support::{Agent, Http as _, Response};
 
 const ALL: &str = r#"key_prefix "" { policy = "read" }"#;
 const WITHOUT_B: &str = r#"key_prefix "" { policy = "read" } key "app/b" { policy = "deny" }"#;

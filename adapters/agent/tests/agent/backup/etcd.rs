@@ -4,8 +4,8 @@ use serde_json::Value;
 
 use super::helpers::{backup, contents, entry, noise, restore, round_trip, set_key};
 use super::scheduled::{SCHEDULE, await_scheduled};
-use crate::kit::etcd::Etcd;
-use crate::kit::{Agent, AgentBuilder, needs};
+use crate::support::etcd::Etcd;
+use crate::support::{Agent, AgentBuilder, needs};
 
 fn backed_by(etcd: &Etcd) -> AgentBuilder {
     Agent::named("alpha").data_dir().arg(format!("-store=etcd://{}", etcd.client))

@@ -12,7 +12,7 @@ use tidings_core::Time;
 use tidings_core::store::{Change, Commit, Entry, log};
 
 use super::helpers::{backup, contents, entry, restore, set_key};
-use crate::kit::{Agent, Http as _, shell};
+use crate::support::{Agent, Http as _, shell};
 
 fn stored() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored/0.2.0/backup.snap")

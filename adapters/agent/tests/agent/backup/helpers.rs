@@ -7,7 +7,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::kit::{Agent, Http};
+use crate::support::{Agent, Http};
 
 /// Saves a backup, and returns the command's report.
 #[track_caller]

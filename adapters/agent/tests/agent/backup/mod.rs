@@ -11,7 +11,7 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 
 use self::helpers::{backup, contents, lock, restore, round_trip, set_key};
-use crate::kit::{Agent, Http as _};
+use crate::support::{Agent, Http as _};
 
 #[test]
 fn a_store_in_memory_is_restored() {

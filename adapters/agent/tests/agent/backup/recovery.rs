@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 
 use super::helpers::{backup, contents, entry, lock, noise, set_key};
-use crate::kit::{Agent, Http as _, Output, own_addr, shell, tidings};
+use crate::support::{Agent, Http as _, Output, own_addr, shell, tidings};
 
 fn add_query(agent: &Agent, name: &str) {
     agent.post("/v1/query", json!({"Name": name, "Service": {"Service": "web"}})).send().ok();

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use super::helpers::set_key;
 use crate::drop_in::site::Site;
-use crate::kit::wait::until;
-use crate::kit::{Agent, needs, own_ip};
+use crate::support::wait::until;
+use crate::support::{Agent, needs, own_ip};
 
 /// Settings with which an agent keeps one fresh backup in `backups`.
 pub(super) const SCHEDULE: &str = "backup_dir = \"backups\"\nbackup_interval = \"1s\"\nbackup_keep = 1\n";

@@ -1,7 +1,7 @@
 //! `init` without a running cluster.
 
 use super::Desk;
-use crate::kit::needs;
+use crate::support::needs;
 
 #[test]
 fn each_secret_is_only_in_the_files_that_need_it() {

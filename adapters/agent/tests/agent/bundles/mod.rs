@@ -13,7 +13,7 @@ use std::path::PathBuf;
 use serde_json::Value;
 
 use crate::drop_in::site::Site;
-use crate::kit::{Command, PROGRAM, needs, own_ip};
+use crate::support::{Command, PROGRAM, needs, own_ip};
 
 /// A working directory. The cluster is in `c`.
 struct Desk(Site);

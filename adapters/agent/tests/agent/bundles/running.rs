@@ -1,8 +1,8 @@
 //! Changes to a running cluster.
 
 use super::Desk;
-use crate::kit::wait::until;
-use crate::kit::{Process, needs};
+use crate::support::wait::until;
+use crate::support::{Process, needs};
 
 /// Installs a bundle, and runs the command that `setup` prints. `dir` is quoted for the shell.
 fn start(desk: &Desk, dir: &str, bundle: &str) -> Process {

@@ -7,7 +7,7 @@ use tidings_agent_access::sha256;
 use tidings_agent_runtime::util::text::hex;
 
 use super::Desk;
-use crate::kit::needs;
+use crate::support::needs;
 
 const SETUP: &str = "tidings setup -dir=h server";
 const PERMISSION: &str = "h/data/allow-new-store";

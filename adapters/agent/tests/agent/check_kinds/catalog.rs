@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use super::{DEREGISTER, REGISTER, TXN, dev_agent, merged, wait_for_check};
-use crate::kit::access::{config, secret};
-use crate::kit::{Agent, Cluster, Http as _};
+use crate::support::access::{config, secret};
+use crate::support::{Agent, Cluster, Http as _};
 
 const ID: &str = "40e4a748-2192-161a-0510-9bf59fe950b5";
 

@@ -7,7 +7,7 @@ use Place::{
 use serde_json::{Value, json};
 
 use super::{CHECK, DEREGISTER, REGISTER, SERVICE, TXN, assert_rejected, dev_agent, merged, wait_for_check};
-use crate::kit::Http as _;
+use crate::support::Http as _;
 
 /// A JSON object in a request, which the fields of a table row are added to.
 #[derive(Clone, Copy, Debug)]

@@ -8,7 +8,7 @@ mod targets;
 
 use serde_json::Value;
 
-use crate::kit::{Agent, AgentBuilder, Http as _, wait};
+use crate::support::{Agent, AgentBuilder, Http as _, wait};
 
 const SERVICE: &str = "/v1/agent/service/register";
 const CHECK: &str = "/v1/agent/check/register";

@@ -4,7 +4,7 @@ use std::thread;
 
 use serde_json::{Value, json};
 
-use crate::kit::{Agent, Http as _, Request};
+use crate::support::{Agent, Http as _, Request};
 
 /// Sends a write, and asserts that no instance of `web` is passing while it runs.
 fn assert_never_passing(agent: &Agent, write: &Request) {

@@ -8,9 +8,9 @@ use rustls::{ServerConfig, ServerConnection};
 use serde_json::json;
 
 use super::{CHECK, dev_agent, merged, wait_for_check};
-use crate::kit::access::{config, secret};
-use crate::kit::wait::TIMEOUT;
-use crate::kit::{Http as _, own_addr};
+use crate::support::access::{config, secret};
+use crate::support::wait::TIMEOUT;
+use crate::support::{Http as _, own_addr};
 
 /// A TLS server with a self-signed certificate, which reports the server name of each completed handshake.
 fn tls_server() -> (SocketAddr, mpsc::Receiver<Option<String>>) {

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::{CHECK, SERVICE, assert_rejected, dev_agent, wait_for_check};
-use crate::kit::{Http as _, tidings};
+use crate::support::{Http as _, tidings};
 
 const MESSAGE: &str = "is not a standard IPv4 address";
 

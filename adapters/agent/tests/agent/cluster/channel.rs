@@ -5,8 +5,8 @@ use tokio::task::JoinSet;
 
 use super::elsewhere::{blocking_queries, gauge, sockets};
 use super::{member, wait_for_store};
-use crate::kit::Http as _;
-use crate::kit::wait::until_async;
+use crate::support::Http as _;
+use crate::support::wait::until_async;
 
 #[tokio::test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use super::{member, wait_for_store};
-use crate::kit::{Http as _, needs, own_addr, tidings};
+use crate::support::{Http as _, needs, own_addr, tidings};
 
 const NO_STORE: &str =
     "start one agent in the cluster with -store (501 Not Implemented); retrying for up to 30 s\n";

@@ -3,8 +3,8 @@
 use serde_json::json;
 
 use super::{member, wait_for_store};
-use crate::kit::wait::until_async;
-use crate::kit::{Agent, Http as _};
+use crate::support::wait::until_async;
+use crate::support::{Agent, Http as _};
 
 /// The value of one of an agent's gauges.
 pub(super) async fn gauge(agent: &Agent, name: &str) -> usize {

@@ -7,9 +7,9 @@ use flate2::read::GzDecoder;
 use serde_json::{Value, json};
 
 use super::{member, wait_for_store};
-use crate::kit::wait::TIMEOUT;
-use crate::kit::{Agent, Http as _};
 use crate::routine::dns_status;
+use crate::support::wait::TIMEOUT;
+use crate::support::{Agent, Http as _};
 
 const ALL: &str = "/v1/kv/big/?recurse";
 

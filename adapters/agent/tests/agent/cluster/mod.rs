@@ -9,7 +9,7 @@ mod recorded;
 mod released;
 mod threads;
 
-use crate::kit::{Agent, AgentBuilder, Http as _};
+use crate::support::{Agent, AgentBuilder, Http as _};
 
 /// An agent that keeps its addresses and data across restarts, and quickly rejoins the members that it knew.
 pub(crate) fn member(name: &str) -> AgentBuilder {

@@ -1,8 +1,8 @@
 //! Replays the requests recorded from Consul against an agent without a store.
 
 use super::{member, wait_for_store};
-use crate::kit::recordings::{Indexes, Replay};
-use crate::kit::{Http as _, needs};
+use crate::support::recordings::{Indexes, Replay};
+use crate::support::{Http as _, needs};
 
 #[tokio::test]
 async fn every_recorded_request_is_answered_through_an_agent_without_a_store() {

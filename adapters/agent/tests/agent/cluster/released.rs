@@ -3,8 +3,8 @@
 use serde_json::json;
 
 use super::{member, wait_for_store};
-use crate::kit::needs::released_program;
-use crate::kit::{Http as _, PROGRAM, assert_contains, needs};
+use crate::support::needs::released_program;
+use crate::support::{Http as _, PROGRAM, assert_contains, needs};
 
 #[tokio::test]
 #[ignore = "needs a build of the last release: `.ci/long mixed` runs it"]

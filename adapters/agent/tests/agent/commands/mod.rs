@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::kit::wait::until;
-use crate::kit::{Agent, Command, Http as _, own_addr};
+use crate::support::wait::until;
+use crate::support::{Agent, Command, Http as _, own_addr};
 
 /// The flags of locks, with one holder and with several.
 const FLAGS: [u64; 2] = [3_304_740_253_564_472_344, 16_210_313_421_097_356_768];

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use super::entries;
-use crate::kit::etcd::Etcd;
-use crate::kit::{Agent, Http as _, needs};
+use crate::support::etcd::Etcd;
+use crate::support::{Agent, Http as _, needs};
 
 /// How long a client would wait. An answer that comes within half of it was not waited for.
 const WAIT: Duration = Duration::from_secs(50);

@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 use tidings_client::Client;
 
 use super::{Datacenter, dig, ids, register_web};
-use crate::kit::wait::until_async;
-use crate::kit::{Agent, Http as _, needs};
+use crate::support::wait::until_async;
+use crate::support::{Agent, Http as _, needs};
 
 const WEB: &str = "/v1/health/service/web?dc=dc2";
 

@@ -1,7 +1,7 @@
 //! What the commands say right after a datacenter has stopped responding, long before gossip declares its gateways failed.
 
 use super::{Datacenter, WAN_KEY, register_web};
-use crate::kit::{Agent, Http as _, own_addr};
+use crate::support::{Agent, Http as _, own_addr};
 
 const EXECUTE: &str = "/v1/query/q/execute?dc=dc2&cached";
 

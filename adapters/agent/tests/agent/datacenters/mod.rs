@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 use serde_json::{Value, json};
 
 use crate::dns::client::Question;
-use crate::kit::{Agent, AgentBuilder, Cluster, Http, InProcessAgent, own_addr};
+use crate::support::{Agent, AgentBuilder, Cluster, Http, InProcessAgent, own_addr};
 
 const WAN_KEY: &str = "-wan-encrypt=MDEyMzQ1Njc4OWFiY2RlZg==";
 

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{Datacenter, dig, ids, register_web};
-use crate::kit::{Agent, AgentBuilder, Cluster, Http};
+use crate::support::{Agent, AgentBuilder, Cluster, Http};
 
 fn member(name: &str) -> AgentBuilder {
     Agent::named(name).dns().arg("-datacenter=dc1")

@@ -4,7 +4,7 @@ use serde_json::Value;
 use tidings::config::{Flags, resolve};
 
 use super::{Datacenter, WAN_KEY};
-use crate::kit::{Agent, Http as _};
+use crate::support::{Agent, Http as _};
 
 /// Waits until the doctor at the last agent has this finding; returns what it has seen.
 async fn finding(cluster: &Datacenter, trouble: &str, member: &str) -> String {

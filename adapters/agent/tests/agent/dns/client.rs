@@ -7,7 +7,7 @@ use hickory_proto::rr::{RData, Record};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpStream, UdpSocket};
 
-pub(crate) use crate::kit::wait::TIMEOUT;
+pub(crate) use crate::support::wait::TIMEOUT;
 
 /// A question.
 #[derive(Clone, Debug)]

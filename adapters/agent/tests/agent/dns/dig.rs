@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use super::agent_at;
-use crate::kit::{Command, Http as _, needs};
+use crate::support::{Command, Http as _, needs};
 
 /// The output of `dig`, its lines sorted.
 async fn dig(server: SocketAddr, words: &[&str]) -> Vec<String> {

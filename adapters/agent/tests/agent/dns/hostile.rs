@@ -14,8 +14,8 @@ use tokio::net::{TcpStream, UdpSocket};
 
 use super::agent_at;
 use super::client::Question;
-use crate::kit::Http as _;
-use crate::kit::wait::TIMEOUT;
+use crate::support::Http as _;
+use crate::support::wait::TIMEOUT;
 
 /// A server over a node, with limits of its own, and recursors.
 pub(crate) fn limited(limits: Limits, recursors: &[SocketAddr]) -> (Handle, Server) {

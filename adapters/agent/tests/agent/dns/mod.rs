@@ -12,8 +12,8 @@ mod silent;
 mod tagged;
 mod zones;
 
-use crate::kit::needs::MANY_IPS;
-use crate::kit::{Agent, AgentBuilder};
+use crate::support::needs::MANY_IPS;
+use crate::support::{Agent, AgentBuilder};
 
 /// An agent that serves DNS, and has this address in its records.
 fn agent_at(name: &str, ip: &str) -> AgentBuilder {

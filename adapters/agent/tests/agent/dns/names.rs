@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use serde_json::json;
 
 use super::client::{DnsResponse, Question};
-use crate::kit::wait::until_async;
-use crate::kit::{Agent, Http as _, needs, own_ip};
+use crate::support::wait::until_async;
+use crate::support::{Agent, Http as _, needs, own_ip};
 
 /// Each node, and whether it keeps its name in SRV targets. The Nth one has an instance on port N.
 const NODES: [(&str, bool); 14] = [

@@ -7,9 +7,9 @@ use serde_json::Value;
 
 use super::agent_at;
 use super::client::{DnsResponse, Question};
-use crate::kit::recordings::differences;
-use crate::kit::wait::until_async;
-use crate::kit::{Cluster, Http as _, InProcessAgent, needs};
+use crate::support::recordings::differences;
+use crate::support::wait::until_async;
+use crate::support::{Cluster, Http as _, InProcessAgent, needs};
 
 const SETUP: &str = include_str!("../../vectors/consul/dns_setup.jsonl");
 const LOOKUPS: &str = include_str!("../../vectors/consul/dns.jsonl");

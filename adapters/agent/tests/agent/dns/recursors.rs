@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 use super::agent_at;
 use super::client::{Question, by_datagram};
 use super::hostile::{limited, receive, send};
-use crate::kit::{AgentBuilder, Http as _, InProcessAgent, own_addr};
+use crate::support::{AgentBuilder, Http as _, InProcessAgent, own_addr};
 
 /// The answer to a query: an address, or a code.
 fn answer_to(query: &[u8], rcode: u8, addr: [u8; 4]) -> Vec<u8> {

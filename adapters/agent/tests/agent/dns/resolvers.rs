@@ -4,8 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::kit::needs::Need;
-use crate::kit::{Command, PROGRAM, needs};
+use crate::support::needs::Need;
+use crate::support::{Command, PROGRAM, needs};
 
 const NAMED: Need = Need::Program("named", "-v", "bind9");
 const UNBOUND: Need = Need::Program("unbound", "-V", "unbound");

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::client::Question;
-use crate::kit::wait::poll_async;
-use crate::kit::{Agent, Cluster, InProcessAgent, needs};
+use crate::support::wait::poll_async;
+use crate::support::{Agent, Cluster, InProcessAgent, needs};
 
 /// The servers that an agent names, and where they are.
 async fn servers(agent: &InProcessAgent) -> (BTreeSet<String>, BTreeSet<String>) {

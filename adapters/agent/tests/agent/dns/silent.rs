@@ -10,8 +10,8 @@ use hickory_proto::rr::rdata::A;
 use hickory_proto::rr::{RData, Record, RecordType};
 use serde_json::{Value, json};
 
-use crate::kit::wait::until;
-use crate::kit::{Agent, Command, Http as _, needs, sandbox};
+use crate::support::wait::until;
+use crate::support::{Agent, Command, Http as _, needs, sandbox};
 
 /// Longer than the 10 s for which the C library waits for a name server.
 const OUTAGE: Duration = Duration::from_secs(13);

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::agent_at;
 use super::client::Question;
-use crate::kit::Http as _;
+use crate::support::Http as _;
 
 #[tokio::test]
 async fn a_tagged_address_answers_for_its_ip_version() {

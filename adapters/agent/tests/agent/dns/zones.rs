@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use super::client::Question;
-use crate::kit::wait::until;
-use crate::kit::{Agent, Http as _};
+use crate::support::wait::until;
+use crate::support::{Agent, Http as _};
 
 /// The last one stands for nodes without a zone.
 const ZONES: [&str; 4] = ["a", "b", "c", ""];

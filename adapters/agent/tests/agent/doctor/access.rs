@@ -1,8 +1,8 @@
 //! Agents whose ACLs differ.
 
 use super::{first_finding, wait_until_healthy};
-use crate::kit::Agent;
-use crate::kit::access::config;
+use crate::support::Agent;
+use crate::support::access::config;
 
 #[test]
 fn the_agent_on_which_a_token_was_removed_is_named() {

@@ -3,9 +3,9 @@
 use serde_json::{Value, json};
 
 use super::{first_finding, wait_until_healthy};
-use crate::kit::access::{OPERATOR, config, secret};
-use crate::kit::wait::until;
-use crate::kit::{Agent, Http as _, Response};
+use crate::support::access::{OPERATOR, config, secret};
+use crate::support::wait::until;
+use crate::support::{Agent, Http as _, Response};
 
 const SETTING: &str = "timings.registry.records_bytes_max";
 

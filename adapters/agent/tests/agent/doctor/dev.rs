@@ -1,9 +1,9 @@
 //! `-dev` agents on loopback share one store, unless that would bypass a protection.
 
 use super::{first_finding, wait_until_healthy};
-use crate::kit::access::{config, secret};
-use crate::kit::wait::until;
-use crate::kit::{Agent, AgentBuilder, Http as _};
+use crate::support::access::{config, secret};
+use crate::support::wait::until;
+use crate::support::{Agent, AgentBuilder, Http as _};
 
 fn dev_agent(name: &str) -> AgentBuilder {
     Agent::named(name).fixed_addresses().flags("-dev -dns-addr=127.0.0.1:0")

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use tidings_agent_runtime::files;
 
 use super::{first_finding, wait_until_healthy};
-use crate::kit::wait::{poll, until, until_async};
-use crate::kit::{Agent, Http as _, Response, needs, sandbox, shell};
+use crate::support::wait::{poll, until, until_async};
+use crate::support::{Agent, Http as _, Response, needs, sandbox, shell};
 
 const DATA: &str = "-data-dir=disk/data";
 

@@ -1,9 +1,9 @@
 //! Problems of a real etcd.
 
 use super::{first_finding, wait_until_healthy};
-use crate::kit::etcd::Etcd;
-use crate::kit::wait::until;
-use crate::kit::{Agent, Http as _, needs};
+use crate::support::etcd::Etcd;
+use crate::support::wait::until;
+use crate::support::{Agent, Http as _, needs};
 
 #[test]
 fn a_full_etcd_and_an_unreachable_one_are_listed_first() {

@@ -5,9 +5,9 @@ use std::net::{SocketAddr, TcpListener};
 use serde_json::json;
 
 use super::{first_finding, wait_until_healthy};
-use crate::kit::access::config;
-use crate::kit::wait::until;
-use crate::kit::{Agent, Host, Http as _, assert_contains, own_addr};
+use crate::support::access::config;
+use crate::support::wait::until;
+use crate::support::{Agent, Host, Http as _, assert_contains, own_addr};
 
 #[track_caller]
 fn assert_joining(agent: &Agent) {

@@ -4,9 +4,9 @@ use std::net::UdpSocket;
 use std::time::Duration;
 
 use super::{first_finding, wait_until_healthy};
-use crate::kit::access::config;
-use crate::kit::wait::until;
-use crate::kit::{Agent, Http as _};
+use crate::support::access::config;
+use crate::support::wait::until;
+use crate::support::{Agent, Http as _};
 
 #[test]
 fn dns_that_can_read_nothing_is_a_problem_once_it_has_a_client() {

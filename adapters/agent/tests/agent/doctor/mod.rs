@@ -12,8 +12,8 @@ mod renames;
 mod settings;
 mod store;
 
-use crate::kit::Agent;
-use crate::kit::wait::poll;
+use crate::support::Agent;
+use crate::support::wait::poll;
 
 /// Waits until `doctor` exits with status 1, and lists a finding with this text first. Returns that finding.
 #[track_caller]

@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use crate::kit::wait::poll;
-use crate::kit::{Agent, Host, Http as _};
+use crate::support::wait::poll;
+use crate::support::{Agent, Host, Http as _};
 
 /// Starts an agent that joins `seed`, or else itself, and waits until it is ready.
 fn ready_member(name: &str, seed: Option<&Agent>, config: &Value) -> Agent {

@@ -1,8 +1,8 @@
 //! What `doctor` says about the former name of a store host.
 
 use super::first_finding;
-use crate::kit::wait::until;
-use crate::kit::{Agent, Http as _};
+use crate::support::wait::until;
+use crate::support::{Agent, Http as _};
 
 #[test]
 fn the_advice_for_a_renamed_store_host_works() {

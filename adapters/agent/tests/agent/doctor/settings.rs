@@ -7,8 +7,8 @@ use rcgen::{CertificateParams, KeyPair, date_time_ymd};
 use serde_json::json;
 
 use super::{first_finding, wait_until_healthy};
-use crate::kit::{Agent, Http as _, Output, own_addr, tidings};
 use crate::routine::dns_status;
+use crate::support::{Agent, Http as _, Output, own_addr, tidings};
 use crate::tls::certificates::version_1_certificate;
 
 #[test]

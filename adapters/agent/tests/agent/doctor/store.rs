@@ -3,8 +3,8 @@
 use serde_json::json;
 
 use super::{first_finding, wait_until_healthy};
-use crate::kit::access::{config, secret};
-use crate::kit::{Agent, Http as _};
+use crate::support::access::{config, secret};
+use crate::support::{Agent, Http as _};
 
 /// Waits until `/v1/agent/problems` lists exactly these kinds.
 #[track_caller]

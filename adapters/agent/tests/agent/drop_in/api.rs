@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::ISOLATED;
-use crate::kit::{Agent, Http as _, needs, own_addr, shell};
+use crate::support::{Agent, Http as _, needs, own_addr, shell};
 
 const OLD_KEY: &str = "b2xkLW9sZC1vbGQtb2xkLQ==";
 

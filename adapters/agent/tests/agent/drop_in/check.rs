@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::os::unix::net::UnixListener;
 
 use super::site::{KEY, Site};
-use crate::kit::{Command, needs, own_ip};
+use crate::support::{Command, needs, own_ip};
 
 /// A subcommand with the data directory and the addresses of the agent at `ip`. Stdout includes stderr.
 fn consul_at(site: &Site, ip: Ipv4Addr, line: &str) -> Command {

@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 
 use super::site::{KEY, OTHER_KEY, Site};
 use super::{ISOLATED, STORED, copy_stored};
-use crate::kit::{Http as _, needs, own_ip, shell};
 use crate::routine::dns_status;
+use crate::support::{Http as _, needs, own_ip, shell};
 
 #[test]
 fn settings_are_translated() {

@@ -7,8 +7,8 @@ use std::os::unix::fs::symlink;
 use serde_json::{Value, json};
 
 use super::{agent_with, reload};
-use crate::kit::wait::until;
-use crate::kit::{Http as _, own_addr, tidings};
+use crate::support::wait::until;
+use crate::support::{Http as _, own_addr, tidings};
 
 #[test]
 fn a_failure_is_logged_with_its_output_and_reported_until_the_handler_succeeds() {

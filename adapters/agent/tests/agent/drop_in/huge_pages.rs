@@ -8,9 +8,9 @@ use nix::sys::prctl::set_thp_disable;
 use serde_json::json;
 
 use super::agent_with;
-use crate::kit::needs::Need;
-use crate::kit::wait::until;
-use crate::kit::{needs, own_addr};
+use crate::support::needs::Need;
+use crate::support::wait::until;
+use crate::support::{needs, own_addr};
 
 /// Kernels before 5.0 and emulators do not show the setting.
 const HUGE_PAGE_STATUS: Need =

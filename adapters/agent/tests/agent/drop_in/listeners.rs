@@ -8,8 +8,8 @@ use serde_json::json;
 
 use super::{agent_with, reload, with_tls};
 use crate::dns::client::Question;
-use crate::kit::wait::TIMEOUT;
-use crate::kit::{own_addr, tidings};
+use crate::support::wait::TIMEOUT;
+use crate::support::{own_addr, tidings};
 use crate::tls::certificates::make_client;
 
 fn is_open(addr: SocketAddr) -> bool {

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 
 use super::agent_with;
-use crate::kit::wait::{poll, until};
-use crate::kit::{Agent, Http as _, own_addr, tidings};
+use crate::support::wait::{poll, until};
+use crate::support::{Agent, Http as _, own_addr, tidings};
 
 /// The files whose name starts like this, with their contents, from oldest to newest.
 fn files(dir: &Path, prefix: &str) -> Vec<(PathBuf, String)> {

@@ -24,7 +24,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::kit::{Agent, Output, tidings};
+use crate::support::{Agent, Output, tidings};
 use crate::tls::certificates::{make, make_client};
 
 const STORED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored");

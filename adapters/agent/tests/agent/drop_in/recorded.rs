@@ -8,7 +8,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::site::Site;
-use crate::kit::tidings;
+use crate::support::tidings;
 
 /// The reasons for which Tidings may refuse a configuration that Consul runs, as in `configurations.py`.
 const REFUSALS: [&str; 3] =

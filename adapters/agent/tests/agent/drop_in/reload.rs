@@ -13,8 +13,8 @@ use serde_json::{Value, json};
 use tidings_net::tls::{certificates, private_key, provider};
 
 use super::{agent_with, reload, with_tls};
-use crate::kit::wait::TIMEOUT;
-use crate::kit::{Agent, Command, Http as _, assert_contains, needs, own_addr, tidings};
+use crate::support::wait::TIMEOUT;
+use crate::support::{Agent, Command, Http as _, assert_contains, needs, own_addr, tidings};
 use crate::tls::certificates::{make, make_client, version_1_certificate};
 
 fn mutual_tls(ca_file: &str) -> Value {

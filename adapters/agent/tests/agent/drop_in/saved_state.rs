@@ -3,8 +3,8 @@
 use std::fs;
 
 use super::site::{KEY, OTHER_KEY, Site};
-use crate::kit::wait::until;
-use crate::kit::{Agent, Http as _, needs, own_ip};
+use crate::support::wait::until;
+use crate::support::{Agent, Http as _, needs, own_ip};
 
 const THIRD_KEY: &str = "ICEiIyQlJicoKSorLC0uLw==";
 const KEY_OF_OURS: &str = "MDEyMzQ1Njc4OWFiY2RlZg==";

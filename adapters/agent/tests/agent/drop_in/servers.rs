@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::site::Site;
-use crate::kit::Output;
+use crate::support::Output;
 
 const AGENT_TLS: &str = r#"verify_outgoing = true encrypt = "AAECAwQFBgcICQoLDA0ODw==""#;
 const ACCEPT: &str = "accept_gossip_encryption = true";

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
 
-use crate::kit::{Agent, AgentBuilder, Command, Output, PROGRAM, shell};
+use crate::support::{Agent, AgentBuilder, Command, Output, PROGRAM, shell};
 
 pub(super) const KEY: &str = "AAECAwQFBgcICQoLDA0ODw==";
 pub(super) const OTHER_KEY: &str = "EBESExQVFhcYGRobHB0eHw==";

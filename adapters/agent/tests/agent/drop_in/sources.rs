@@ -3,8 +3,8 @@
 use serde_json::json;
 
 use super::site::{KEY, Site};
-use crate::kit::{Http as _, needs, own_ip};
 use crate::routine::dns_status;
+use crate::support::{Http as _, needs, own_ip};
 use crate::tls::certificates::make;
 
 const HTTPS: &str = r#"ports { https = 8501 } cert_file = "c" key_file = "k" ca_file = "ca""#;

@@ -11,8 +11,8 @@ use tidings_agent_access::sha256;
 
 use super::site::{KEY, OTHER_KEY, Site};
 use super::{copy_stored, stored_answer};
-use crate::kit::wait::until;
-use crate::kit::{Agent, Http as _, needs, own_ip};
+use crate::support::wait::until;
+use crate::support::{Agent, Http as _, needs, own_ip};
 
 const MANAGEMENT: &str = "00000000-0000-4000-8000-00000000000a";
 const EXPIRING: &str = "00000000-0000-4000-8000-00000000000c";

@@ -2,8 +2,8 @@
 
 use std::os::unix::net::UnixDatagram;
 
-use crate::kit::wait::{TIMEOUT, until};
-use crate::kit::{Agent, AgentBuilder, own_addr, tidings};
+use crate::support::wait::{TIMEOUT, until};
+use crate::support::{Agent, AgentBuilder, own_addr, tidings};
 
 fn gossip_only(name: &str) -> AgentBuilder {
     Agent::named(name).without("-profile -http-addr").arg("-rpc-addr=off")

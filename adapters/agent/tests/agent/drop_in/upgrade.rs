@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::copy_stored;
 use super::site::{KEY, Site};
-use crate::kit::{Agent, Http as _, needs, own_ip};
+use crate::support::{Agent, Http as _, needs, own_ip};
 
 /// A site whose directory `old` was written by 0.4.0.
 fn upgraded_site() -> Site {

@@ -7,8 +7,8 @@ use std::net::TcpListener;
 use serde_json::{Value, json};
 
 use super::{agent_with, reload};
-use crate::kit::wait::poll;
-use crate::kit::{Agent, assert_contains, tidings};
+use crate::support::wait::poll;
+use crate::support::{Agent, assert_contains, tidings};
 
 /// A command line that appends the index and the input of each run to a file.
 fn recorder(file: &str) -> String {

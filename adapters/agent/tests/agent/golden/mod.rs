@@ -14,8 +14,8 @@ use std::path::PathBuf;
 use agent::MockAgent;
 use serde::Deserialize;
 
-use crate::kit::needs::MANY_IPS;
-use crate::kit::{Output, tidings};
+use crate::support::needs::MANY_IPS;
+use crate::support::{Output, tidings};
 
 /// Cases by the start of their names, and why they are not tried here.
 const ELSEWHERE: [(&str, &str); 9] = [

@@ -1,8 +1,8 @@
 //! Handlers that clients add, look at and remove while the agent runs.
 
 use super::{alpha_with, file_that, handler};
-use crate::kit::wait::poll_async;
-use crate::kit::{Agent, assert_contains};
+use crate::support::wait::poll_async;
+use crate::support::{Agent, assert_contains};
 
 #[tokio::test]
 async fn handlers_are_added_shown_and_removed() {

@@ -9,8 +9,8 @@ use tokio::net::{TcpListener, UnixListener};
 use tokio::time::timeout;
 
 use super::{alpha_with, handler};
-use crate::kit::InProcessAgent;
-use crate::kit::wait::TIMEOUT;
+use crate::support::InProcessAgent;
+use crate::support::wait::TIMEOUT;
 
 /// What the event `deploy` with this payload is sent as.
 fn deploy(payload: &[u8]) -> Value {

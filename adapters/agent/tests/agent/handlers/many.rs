@@ -8,7 +8,7 @@ use tidings_core::{Config, Event, LamportTime, UserEvent};
 use tidings_tokio::{Handle, Options, spawn};
 
 use super::file_that;
-use crate::kit::wait::until_async;
+use crate::support::wait::until_async;
 
 /// Handlers without an agent.
 struct Queues {

@@ -14,8 +14,8 @@ use serde_json::json;
 use tidings_core::{KeyCommand, QueryParams};
 use tidings_tokio::QueryItem;
 
-use crate::kit::wait::{TIMEOUT, poll_async, until_async};
-use crate::kit::{Agent, AgentBuilder, Cluster, InProcessAgent};
+use crate::support::wait::{TIMEOUT, poll_async, until_async};
+use crate::support::{Agent, AgentBuilder, Cluster, InProcessAgent};
 
 /// The agent `alpha`, without HTTP and with these flags.
 fn alpha_with(flags: impl IntoIterator<Item: AsRef<str>>) -> AgentBuilder {

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use crate::kit::{Agent, Http as _, InProcessAgent};
+use crate::support::{Agent, Http as _, InProcessAgent};
 
 async fn nodes(agent: &InProcessAgent) -> Vec<String> {
     let nodes = agent.get("/v1/catalog/nodes").await.json();

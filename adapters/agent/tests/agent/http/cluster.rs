@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use crate::kit::wait::TIMEOUT;
-use crate::kit::{Cluster, Http as _, InProcessAgent, Response};
+use crate::support::wait::TIMEOUT;
+use crate::support::{Cluster, Http as _, InProcessAgent, Response};
 
 /// Starts `alpha` and `bravo` as a cluster.
 async fn pair() -> [InProcessAgent; 2] {

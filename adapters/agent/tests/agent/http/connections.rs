@@ -7,8 +7,8 @@ use std::os::unix::net::UnixStream;
 
 use serde_json::json;
 
-use crate::kit::wait::{TIMEOUT, until};
-use crate::kit::{Agent, Http as _, Response, tidings};
+use crate::support::wait::{TIMEOUT, until};
+use crate::support::{Agent, Http as _, Response, tidings};
 
 /// An agent with one slot for blocking queries, and the path of such a query.
 fn agent_with_one_slot() -> (Agent, String) {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::write_back::registration;
-use crate::kit::{Agent, Cluster, Http as _, tidings, wait};
+use crate::support::{Agent, Cluster, Http as _, tidings, wait};
 
 const REGISTER: &str = "/v1/catalog/register";
 const DEREGISTER: &str = "/v1/catalog/deregister";

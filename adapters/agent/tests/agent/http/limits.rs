@@ -10,9 +10,9 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 use super::ApiServer;
-use crate::kit::needs::CURL;
-use crate::kit::wait::TIMEOUT;
-use crate::kit::{Agent, Command, Http as _, Response};
+use crate::support::needs::CURL;
+use crate::support::wait::TIMEOUT;
+use crate::support::{Agent, Command, Http as _, Response};
 
 const REGISTER: &str = "/v1/agent/service/register";
 

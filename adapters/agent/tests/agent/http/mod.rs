@@ -26,8 +26,8 @@ use tidings_core::registry::node::NodeInfo;
 use tidings_tokio::{Handle, Options, spawn};
 use tokio::net::TcpListener;
 
-use crate::kit::recordings::differences::{self, reason, recorded};
-use crate::kit::{Http, Response};
+use crate::support::recordings::differences::{self, reason, recorded};
+use crate::support::{Http, Response};
 
 /// The HTTP API on a bare node. Unlike an agent, it has the node ID of the recordings and accepts any [`Limits`].
 struct ApiServer {

@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use crate::kit::{Agent, Cluster, Http as _, InProcessAgent};
+use crate::support::{Agent, Cluster, Http as _, InProcessAgent};
 
 /// The IDs of the instances that a query finds.
 async fn found(agent: &InProcessAgent, query: &str) -> Vec<String> {

@@ -2,9 +2,9 @@
 
 use serde_json::{Value, json};
 
-use crate::kit::access::{self, OPERATOR, secret};
-use crate::kit::wait::until;
-use crate::kit::{Agent, Cluster, Http as _};
+use crate::support::access::{self, OPERATOR, secret};
+use crate::support::wait::until;
+use crate::support::{Agent, Cluster, Http as _};
 
 const REGISTER: &str = "/v1/catalog/register";
 

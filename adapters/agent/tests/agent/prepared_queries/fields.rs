@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::{create, nodes, register_node};
 use crate::datacenters::Datacenter;
-use crate::kit::{Agent, Http as _};
+use crate::support::{Agent, Http as _};
 
 enum Expected {
     /// The query finds the instances on these nodes.

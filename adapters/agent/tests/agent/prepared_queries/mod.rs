@@ -7,7 +7,7 @@ mod replication;
 
 use serde_json::{Value, json};
 
-use crate::kit::{Http, Response};
+use crate::support::{Http, Response};
 
 /// Creates a query, and returns its path.
 async fn create(agent: &impl Http, query: &Value) -> String {

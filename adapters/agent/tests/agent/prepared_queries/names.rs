@@ -5,7 +5,7 @@ use serde_json::json;
 use super::{create, register_node};
 use crate::datacenters::{Datacenter, dig};
 use crate::dns::client::Question;
-use crate::kit::Agent;
+use crate::support::Agent;
 
 #[tokio::test]
 async fn a_query_has_a_name_in_the_format_of_rfc_2782() {

@@ -8,8 +8,8 @@ use tokio::net::UdpSocket;
 use super::{create, nodes, register_node};
 use crate::datacenters::register_web;
 use crate::dns::client::Question;
-use crate::kit::wait::TIMEOUT;
-use crate::kit::{Agent, Http as _, InProcessAgent, needs};
+use crate::support::wait::TIMEOUT;
+use crate::support::{Agent, Http as _, InProcessAgent, needs};
 
 /// Registers a node with the service `web`, at a coordinate `x` seconds from the origin.
 async fn place(agent: &InProcessAgent, node: &str, address: &str, x: f64, height: f64) {

@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use tidings_core::wire::msgpack::{Dialect, Writer};
 
 use super::create;
-use crate::kit::wait::TIMEOUT;
-use crate::kit::{Agent, Cluster, Http as _, InProcessAgent};
+use crate::support::wait::TIMEOUT;
+use crate::support::{Agent, Cluster, Http as _, InProcessAgent};
 
 /// About 120 KB as JSON.
 const COUNT: usize = 300;

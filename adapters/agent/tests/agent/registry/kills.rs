@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use crate::cluster::member;
-use crate::kit::wait::TIMEOUT;
-use crate::kit::{Agent, Cluster, Http as _, Response, needs};
+use crate::support::wait::TIMEOUT;
+use crate::support::{Agent, Cluster, Http as _, Response, needs};
 
 const AGENTS: usize = 10;
 /// Rounds in which two agents are killed.

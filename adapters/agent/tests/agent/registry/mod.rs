@@ -4,7 +4,7 @@ mod kills;
 
 use serde_json::json;
 
-use crate::kit::{Agent, AgentBuilder, Http as _, own_addr, tidings};
+use crate::support::{Agent, AgentBuilder, Http as _, own_addr, tidings};
 
 /// The last line on stdout of an agent that exits by itself, with status 1.
 #[track_caller]

@@ -9,8 +9,8 @@ use std::net::SocketAddr;
 
 use serde_json::{Value, json};
 
-use crate::kit::wait::{poll, until};
-use crate::kit::{Agent, Http as _, assert_contains, tidings};
+use crate::support::wait::{poll, until};
+use crate::support::{Agent, Http as _, assert_contains, tidings};
 
 /// The operator's token in `access::config`.
 const TOKEN: &str = "the-secret-of-operator-for-tests";
@@ -31,7 +31,7 @@ const LOCAL: [&str; 11] = [
 
 /// A configuration whose ACLs allow nothing without `TOKEN`.
 fn with_acls() -> Value {
-    let mut config = crate::kit::access::config::<&str>(&[]);
+    let mut config = crate::support::access::config::<&str>(&[]);
     config["encrypt_key"] = "MDEyMzQ1Njc4OWFiY2RlZg==".into();
     config
 }

@@ -1,7 +1,7 @@
 //! Which agent a command connects to, and with which token.
 
 use super::{TOKEN, with_acls};
-use crate::kit::{Agent, assert_contains, needs, shell, tidings};
+use crate::support::{Agent, assert_contains, needs, shell, tidings};
 
 #[test]
 fn flags_override_variables_and_rpc_variables_override_http_variables() {

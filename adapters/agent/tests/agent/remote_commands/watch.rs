@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use super::{TOKEN, with_acls};
-use crate::kit::wait::until;
-use crate::kit::{Agent, own_addr};
+use crate::support::wait::until;
+use crate::support::{Agent, own_addr};
 
 #[test]
 fn a_watch_follows_a_key_or_a_prefix() {

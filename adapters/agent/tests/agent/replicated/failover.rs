@@ -7,8 +7,8 @@ use serde_json::json;
 use super::fixture::Holder;
 use super::{REPLICAS, Replicas};
 use crate::cluster::member;
-use crate::kit::recordings::{Indexes, Replay};
-use crate::kit::{Http as _, needs};
+use crate::support::recordings::{Indexes, Replay};
+use crate::support::{Http as _, needs};
 
 /// Waits until the store is healthy, and kills one of the `remaining` replicas. It prefers the leader, so that there
 /// are as many failovers as possible.

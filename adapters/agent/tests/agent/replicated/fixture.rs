@@ -7,8 +7,8 @@ use serde_json::json;
 use tempfile::TempDir;
 
 use crate::cluster::member;
-use crate::kit::wait::poll;
-use crate::kit::{Agent, AgentBuilder, Cluster, Command, Http as _, Process, Request, Response};
+use crate::support::wait::poll;
+use crate::support::{Agent, AgentBuilder, Cluster, Command, Http as _, Process, Request, Response};
 
 pub(crate) const REPLICAS: [&str; 3] = ["a", "b", "c"];
 

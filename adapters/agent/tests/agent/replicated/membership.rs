@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::Replicas;
 use crate::cluster::member;
-use crate::kit::{Http as _, assert_contains, needs, own_addr};
+use crate::support::{Http as _, assert_contains, needs, own_addr};
 
 const STORED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored/0.2.0");
 

@@ -3,8 +3,8 @@
 use std::fs;
 
 use super::{COMPARED, REPLICAS, Replicas};
-use crate::kit::Command;
-use crate::kit::wait::until;
+use crate::support::Command;
+use crate::support::wait::until;
 
 impl Replicas {
     /// Starts a single store on `a`, and converts it. That is faster than a bootstrap.

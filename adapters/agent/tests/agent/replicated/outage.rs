@@ -5,8 +5,8 @@ use std::fs;
 use serde_json::json;
 
 use super::{REPLICAS, Replicas};
-use crate::kit::wait::{TIMEOUT, until};
-use crate::kit::{Http as _, Response, needs};
+use crate::support::wait::{TIMEOUT, until};
+use crate::support::{Http as _, Response, needs};
 
 #[tokio::test]
 async fn without_a_quorum_only_stale_reads_work_until_a_survivor_is_recovered() {

@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 
 use super::{COMPARED, REPLICAS, Replicas};
 use crate::cluster::member;
-use crate::kit::needs::released_program;
-use crate::kit::{Agent, Command, Http as _, PROGRAM, needs};
+use crate::support::needs::released_program;
+use crate::support::{Agent, Command, Http as _, PROGRAM, needs};
 
 #[test]
 #[ignore = "needs the agent of the last release: `.ci/long mixed` builds it"]

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use super::Replicas;
-use crate::kit::{Agent, Http as _};
+use crate::support::{Agent, Http as _};
 
 const STORED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored");
 

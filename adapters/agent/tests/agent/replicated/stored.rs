@@ -10,7 +10,7 @@ use tidings_core::store::log::{Run, decode_runs};
 
 use super::Replicas;
 use crate::cluster::member;
-use crate::kit::Http as _;
+use crate::support::Http as _;
 
 const STORED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored");
 

@@ -3,7 +3,7 @@
 use tidings_core::{Config, Event};
 use tidings_tokio::{Notice, Options, spawn};
 
-use crate::kit::wait::{TIMEOUT, until_async};
+use crate::support::wait::{TIMEOUT, until_async};
 
 #[tokio::test]
 async fn a_member_that_ignores_its_lost_name_does_not_overwrite_properties() {

@@ -5,8 +5,8 @@ use std::thread;
 
 use serde_json::json;
 
-use crate::kit::wait::until;
-use crate::kit::{Agent, Http as _};
+use crate::support::wait::until;
+use crate::support::{Agent, Http as _};
 
 fn instances(host: &Agent) -> usize {
     host.get("/v1/health/service/db?passing").send().json().as_array().unwrap().len()

@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::json;
 
-use crate::kit::{Agent, Http as _, assert_contains, needs, tidings};
+use crate::support::{Agent, Http as _, assert_contains, needs, tidings};
 
 const CHECK: &str = "agent -bind=127.0.0.1 -check-config";
 

@@ -6,8 +6,8 @@ use serde_json::json;
 use tidings_client::Client;
 
 use super::dns_status;
-use crate::kit::wait::until;
-use crate::kit::{Agent, Http as _, own_addr};
+use crate::support::wait::until;
+use crate::support::{Agent, Http as _, own_addr};
 
 #[test]
 fn lookups_fail_and_watchers_wait_until_the_agent_has_joined() {

@@ -10,7 +10,7 @@ mod unit;
 use std::net::{SocketAddr, UdpSocket};
 
 use crate::dns::client::Question;
-use crate::kit::wait::TIMEOUT;
+use crate::support::wait::TIMEOUT;
 
 /// The response code of a query, which is given in the words of `dig`.
 pub(crate) fn dns_status(server: SocketAddr, words: &[&str]) -> &'static str {

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::kit::{Agent, Http as _, own_addr, tidings};
+use crate::support::{Agent, Http as _, own_addr, tidings};
 
 #[test]
 fn handlers_and_checks_do_not_reveal_their_urls() {

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::kit::wait::until;
-use crate::kit::{Agent, Http as _, shell};
+use crate::support::wait::until;
+use crate::support::{Agent, Http as _, shell};
 
 fn setting(section: &str, key: &str) -> &'static str {
     let (_, rest) =

@@ -7,8 +7,8 @@ use std::time::Duration;
 use serde_json::json;
 
 use self::talk::{Talk, VERSIONS};
-use crate::kit::wait::until_async;
-use crate::kit::{Agent, AgentBuilder, Cluster, InProcessAgent, needs};
+use crate::support::wait::until_async;
+use crate::support::{Agent, AgentBuilder, Cluster, InProcessAgent, needs};
 
 const GREET: &str = "-event-handler=query:greet=echo \"hello from $SERF_SELF_NAME: $(cat)\"";
 

@@ -11,7 +11,7 @@ use rmpv::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use crate::kit::wait::TIMEOUT;
+use crate::support::wait::TIMEOUT;
 
 /// The recorded agents.
 pub(super) const VERSIONS: [&str; 2] = ["serf-0.9.4", "serf-0.10.1"];

@@ -2,7 +2,7 @@
 
 use super::host::{self, VETH};
 use super::like_serf;
-use crate::kit::{Output, assert_contains, needs};
+use crate::support::{Output, assert_contains, needs};
 
 const KEY: &str = "MDEyMzQ1Njc4OWFiY2RlZg==";
 const OTHER_KEY: &str = "ZWlnaHQgYW5kIGVpZ2h0IQ==";

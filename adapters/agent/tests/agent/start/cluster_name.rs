@@ -1,7 +1,7 @@
 //! `cluster_name` keeps clusters apart, but not their gateways.
 
 use super::like_serf;
-use crate::kit::{Agent, Cluster, Http as _};
+use crate::support::{Agent, Cluster, Http as _};
 
 #[tokio::test]
 async fn only_agents_with_the_same_cluster_name_can_join() {

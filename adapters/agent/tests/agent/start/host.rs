@@ -1,7 +1,7 @@
 //! Runs shell scripts on a simulated host, which has only a loopback interface and its own mounts.
 
-use crate::kit::needs::Need;
-use crate::kit::{Command, shell};
+use crate::support::needs::Need;
+use crate::support::{Command, shell};
 
 /// DNS queries go to a closed port on the loopback, where the kernel counts them.
 const PRELUDE: &str = r#"

@@ -1,7 +1,7 @@
 //! Hosts that have no IPv4 address, or get it late.
 
 use super::host::{self, VETH};
-use crate::kit::{assert_contains, needs};
+use crate::support::{assert_contains, needs};
 
 const IPV6_ONLY: &str = "
 ip link add v0 type veth peer name v1 && ip link set v0 up && ip link set v1 up

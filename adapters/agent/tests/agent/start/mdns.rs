@@ -3,7 +3,7 @@
 
 use super::host::{VETH, isolated};
 use super::like_serf;
-use crate::kit::{PROGRAM, needs};
+use crate::support::{PROGRAM, needs};
 
 /// Starts the agent `alpha` of one program, and once it runs `beta` of the other, on one interface of a host without
 /// other networks. The output of the second is shown.

@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use crate::kit::{Agent, AgentBuilder, Output, needs, own_ip};
+use crate::support::{Agent, AgentBuilder, Output, needs, own_ip};
 
 /// An agent that serves no HTTP, like Serf's, and whose log has only its stdout, like the recordings.
 fn like_serf(name: &str) -> AgentBuilder {

@@ -1,7 +1,7 @@
 //! Mistyped settings must not put secrets into errors, logs or DNS queries. Every secret here contains `S3CR`.
 
 use super::host::{self, VETH};
-use crate::kit::{Agent, Http as _, assert_contains, needs};
+use crate::support::{Agent, Http as _, assert_contains, needs};
 
 #[tokio::test]
 async fn the_agent_rejects_invalid_addresses_from_any_client() {

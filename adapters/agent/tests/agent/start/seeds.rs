@@ -6,9 +6,9 @@ use std::os::unix::fs::PermissionsExt as _;
 use serde_json::json;
 
 use super::host::{self, VETH};
-use crate::kit::needs::Need;
-use crate::kit::wait::until;
-use crate::kit::{Agent, AgentBuilder, Command, Http as _, assert_contains, needs, own_addr, tidings};
+use crate::support::needs::Need;
+use crate::support::wait::until;
+use crate::support::{Agent, AgentBuilder, Command, Http as _, assert_contains, needs, own_addr, tidings};
 
 const JOINED: &str = "Join completed. Synced with 1 initial agents";
 

@@ -1,7 +1,7 @@
 //! Address templates. The expected addresses are the ones that Consul 1.7.3 chooses on the same host.
 
 use super::host::{self, VETH};
-use crate::kit::{assert_contains, needs};
+use crate::support::{assert_contains, needs};
 
 const HOST: &str = "
 ip link add a0 type veth peer name b0 && ip link set a0 up && ip link set b0 up

@@ -1,7 +1,7 @@
 //! A command never runs under a lock, an election or a registration without its watchdog.
 
 use super::host::{self, VETH};
-use crate::kit::{assert_contains, needs};
+use crate::support::{assert_contains, needs};
 
 const WITHOUT_PROC: &str = r#"
 tidings agent -dev -node=a > agent.log &

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use yasna::models::ObjectIdentifier;
 
 use super::{CA, CLIENT, SERVER, configure, create_certificates, settings};
-use crate::kit::{Output, tidings};
+use crate::support::{Output, tidings};
 
 /// Checks the configuration of a store host.
 fn check(dir: &Path, settings: &Value) -> Output {

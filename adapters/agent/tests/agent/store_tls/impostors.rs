@@ -23,10 +23,10 @@ use tidings_core::registry::REPLICA_PROPERTY;
 use tidings_tokio::{Handle, MemberRequest, Options};
 
 use super::{CA, CLIENT, SERVER, configure, settings, start};
-use crate::kit::Http as _;
-use crate::kit::access::hash;
-use crate::kit::wait::poll_async;
 use crate::replicated::Replicas;
+use crate::support::Http as _;
+use crate::support::access::hash;
+use crate::support::wait::poll_async;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 const FALSE_STORE: &str = "00000000-0000-4000-8000-000000000000";

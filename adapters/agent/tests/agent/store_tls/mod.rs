@@ -11,9 +11,9 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use crate::cluster::member;
-use crate::kit::access::{OPERATOR, secret};
-use crate::kit::{Agent, Http as _, Request, tidings};
 use crate::replicated::{REPLICAS, Replicas};
+use crate::support::access::{OPERATOR, secret};
+use crate::support::{Agent, Http as _, Request, tidings};
 
 const GOSSIP_KEY: &str = "MDEyMzQ1Njc4OWFiY2RlZg==";
 pub(crate) const CA: &str = "consul-agent-ca.pem";

@@ -4,8 +4,8 @@ use std::fs;
 use std::os::unix::fs::symlink;
 
 use super::{CA, SERVER, create_certificates, settings};
-use crate::kit::wait::until;
-use crate::kit::{Agent, Http as _, tidings};
+use crate::support::wait::until;
+use crate::support::{Agent, Http as _, tidings};
 
 #[test]
 fn renewed_certificates_take_effect_without_a_signal() {

@@ -6,9 +6,9 @@ use std::fs;
 use serde_json::json;
 
 use super::{CA, CLIENT, SERVER, configure, create_certificates, reconfigure, settings, start};
-use crate::kit::wait::until_async;
-use crate::kit::{Http as _, assert_contains, tidings};
 use crate::replicated::Replicas;
+use crate::support::wait::until_async;
+use crate::support::{Http as _, assert_contains, tidings};
 
 /// The mode, the CAs, and the directory with the certificates.
 const STAGES: [(&str, &str, &str); 9] = [

@@ -4,7 +4,7 @@ use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
 
 use super::certificates::{make, make_client};
 use super::with_certificate;
-use crate::kit::{Agent, Command, access, needs};
+use crate::support::{Agent, Command, access, needs};
 
 /// The status that curl gets with these additional arguments. It is `000` if there was no HTTP response.
 fn status(agent: &Agent, path: &str, more: &[&str]) -> String {

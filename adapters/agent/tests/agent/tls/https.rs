@@ -5,8 +5,8 @@ use std::net::TcpListener;
 
 use super::certificates::{install, make, make_client};
 use super::with_certificate;
-use crate::kit::wait::until;
-use crate::kit::{Agent, AgentBuilder, Command, Http as _, needs};
+use crate::support::wait::until;
+use crate::support::{Agent, AgentBuilder, Command, Http as _, needs};
 
 fn with_https() -> AgentBuilder {
     with_certificate().arg("-https-addr=127.0.0.1:0")

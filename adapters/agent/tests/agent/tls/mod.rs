@@ -7,8 +7,8 @@ mod https;
 use serde_json::json;
 
 use self::certificates::{install, make};
-use crate::kit::wait::until;
-use crate::kit::{Agent, AgentBuilder};
+use crate::support::wait::until;
+use crate::support::{Agent, AgentBuilder};
 
 /// An agent that serves the certificate that [`install`] has put in its directory.
 fn with_certificate() -> AgentBuilder {

@@ -3,8 +3,8 @@
 use serde_json::json;
 
 use super::assert_fits_80_columns;
-use crate::kit::access::{config, secret};
-use crate::kit::{Agent, Http as _, Output, tidings};
+use crate::support::access::{config, secret};
+use crate::support::{Agent, Http as _, Output, tidings};
 
 /// Writes a file, and runs `tidings register` with it.
 fn register_file(agent: &Agent, name: &str, text: &str) -> Output {

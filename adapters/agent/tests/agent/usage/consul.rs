@@ -2,7 +2,7 @@
 
 use std::os::unix::fs::symlink;
 
-use crate::kit::{Agent, Command, PROGRAM, tidings};
+use crate::support::{Agent, Command, PROGRAM, tidings};
 
 #[test]
 fn scripts_get_consuls_output() {

@@ -6,7 +6,7 @@ mod consul;
 mod terminal;
 
 use crate::golden::agent::{MockAgent, Script};
-use crate::kit::{Command, Output, own_addr, tidings};
+use crate::support::{Command, Output, own_addr, tidings};
 
 /// A command that must not need an agent. Nothing listens on the addresses that it gets.
 fn offline(line: &str) -> Command {

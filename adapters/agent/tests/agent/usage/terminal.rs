@@ -1,6 +1,6 @@
 //! What a person at a terminal sees.
 
-use crate::kit::{Agent, Command, Output, PROGRAM, needs};
+use crate::support::{Agent, Command, Output, PROGRAM, needs};
 
 /// Runs a command on a pseudoterminal. Both of its streams become stdout, without carriage returns.
 fn typed(agent: &Agent, line: &str, no_color: &str) -> Output {

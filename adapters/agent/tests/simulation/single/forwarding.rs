@@ -261,7 +261,8 @@ fn a_hundred_thousand_keys_are_listed_through_another_agent() {
 fn the_reason_for_a_refusal_reaches_the_client_at_any_latency() {
     let dir = tempfile::tempdir().unwrap();
     for words in ["tls ca create", "tls cert create -server"] {
-        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_tidings"));
+        let mut command = std::process::Command::new(crate::program::PROGRAM);
+        command.env_clear().envs(crate::program::clean_environment());
         assert!(command.args(words.split(' ')).current_dir(&dir).output().unwrap().status.success());
     }
     let mut world = World::new(1, None);

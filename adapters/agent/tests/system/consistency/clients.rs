@@ -17,7 +17,7 @@ use super::linear::{Call, KEYS, Request, Returned, Version};
 use super::requests::{self, Outcome, Way};
 use super::schedule::Draw;
 use super::worker::now;
-use crate::kit::{Http as _, Response, Unanswered, own_addr};
+use crate::support::{Http as _, Response, Unanswered, own_addr};
 
 /// Histories that grow side by side, each with a client of each agent.
 const HISTORIES: usize = 4;

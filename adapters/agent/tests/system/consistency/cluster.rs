@@ -11,10 +11,10 @@ use nix::unistd::Pid;
 use super::commands::Commands;
 use super::schedule::{AGENTS, Backend, ETCD, Fault, Trouble};
 use super::worker::now;
-use crate::kit::etcd::Etcd;
-use crate::kit::sandbox::{self, Cut};
-use crate::kit::wait::until;
-use crate::kit::{Agent, Host, Server};
+use crate::support::etcd::Etcd;
+use crate::support::sandbox::{self, Cut};
+use crate::support::wait::until;
+use crate::support::{Agent, Host, Server};
 
 /// Seconds for which machines seem to have been running at first, and after each of their reboots.
 const UPTIMES: [i64; 2] = [2_000_000, 10];

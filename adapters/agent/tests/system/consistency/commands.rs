@@ -9,7 +9,7 @@ use nix::unistd::Pid;
 
 use super::schedule::Draw;
 use super::worker::{self, Work, now};
-use crate::kit::{Host, Process, tidings};
+use crate::support::{Host, Process, tidings};
 
 /// Work that few may do at a time.
 pub(crate) struct Job {

@@ -18,8 +18,6 @@ mod cluster;
 mod commands;
 mod requests;
 mod revisions;
-#[allow(dead_code)]
-pub(crate) mod sandbox;
 mod schedule;
 pub(crate) mod worker;
 
@@ -40,8 +38,8 @@ use self::linear::{Request, Returned};
 use self::requests::LOCK_DELAY_SECS;
 use self::schedule::{Backend, Fault};
 use self::worker::{Work, now};
-use crate::kit::needs;
-use crate::kit::sandbox::{is_allowed, is_inside, passes_inside};
+use crate::support::needs;
+use crate::support::sandbox::{is_allowed, is_inside, passes_inside};
 
 const SECS: u64 = 25;
 const SEED: u64 = 1;

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use tidings_test_support::linear;
 
 use super::linear::{FENCED, KEYS, LOCK, Request, Version};
-use crate::kit::Response;
+use crate::support::Response;
 
 /// How long no client can lock a key whose holder's session has ended.
 pub(crate) const LOCK_DELAY_SECS: u64 = 2;

@@ -8,7 +8,7 @@ use prost::Message;
 use serde_json::Value;
 
 use super::linear::{KEYS, LOCK};
-use crate::kit::etcd::Etcd;
+use crate::support::etcd::Etcd;
 
 const ROOT: &str = "tidings/v1/";
 

@@ -9,8 +9,8 @@ use tidings_client::discovery::{Discovery, Error, Registration};
 use tokio::time::timeout;
 
 use crate::discovery::suite::{self, Place, Trouble};
-use crate::kit::wait::{TIMEOUT, until_async};
-use crate::kit::{Agent, Http as _, own_addr, tidings};
+use crate::support::wait::{TIMEOUT, until_async};
+use crate::support::{Agent, Http as _, own_addr, tidings};
 
 /// TTL of registrations that must not expire during a test.
 const LONG: Duration = Duration::from_secs(600);

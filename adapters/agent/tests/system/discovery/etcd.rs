@@ -12,9 +12,9 @@ use tokio::time::timeout;
 
 use crate::discovery::suite::{self, Place, Trouble};
 use crate::etcd::certificates::Certificates;
-use crate::kit::etcd::{Etcd, leader};
-use crate::kit::needs;
-use crate::kit::wait::{TIMEOUT, until_async};
+use crate::support::etcd::{Etcd, leader};
+use crate::support::needs;
+use crate::support::wait::{TIMEOUT, until_async};
 
 /// TTL of records that must not expire during a test.
 const LONG: Duration = Duration::from_secs(600);

@@ -8,7 +8,7 @@ use tidings_core::Config;
 use tidings_tokio::{Handle, Options, spawn};
 
 use crate::discovery::suite::{self, Place, Trouble};
-use crate::kit::wait::TIMEOUT;
+use crate::support::wait::TIMEOUT;
 
 fn node(name: &str) -> Handle {
     let mut config = Config::local(name, "127.0.0.1:0".parse().unwrap());

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tidings_client::discovery::{Discovery, Registration};
 use tokio::time::sleep;
 
-use crate::kit::{Command, Process};
+use crate::support::{Command, Process};
 
 /// What a child is to do, and where.
 const STORE: &str = "TIDINGS_TEST_STORE";

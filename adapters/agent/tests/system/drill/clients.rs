@@ -14,7 +14,7 @@ use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
 use super::expectations::{Expectations, Lookup, Port};
-use crate::kit::{Http as _, Response};
+use crate::support::{Http as _, Response};
 
 const PAUSE: Duration = Duration::from_millis(150);
 const TIMEOUT: Duration = Duration::from_secs(20);

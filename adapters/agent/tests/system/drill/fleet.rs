@@ -12,8 +12,8 @@ use tokio::task::JoinHandle;
 
 use super::clients::Clients;
 use super::expectations::{Expect, Expectations, Port};
-use crate::kit::wait::poll_within;
-use crate::kit::{Agent, Command, Host, Http as _, PROGRAM, sandbox};
+use crate::support::wait::poll_within;
+use crate::support::{Agent, Command, Host, Http as _, PROGRAM, sandbox};
 
 /// The first agent hosts the store.
 pub(super) const AGENTS: [&str; 5] = ["a", "b", "c", "d", "e"];

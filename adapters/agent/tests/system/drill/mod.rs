@@ -22,7 +22,7 @@ use std::env;
 use self::fleet::Fleet;
 use self::operations::Operation;
 use crate::consistency::seeds;
-use crate::kit::{needs, sandbox};
+use crate::support::{needs, sandbox};
 
 #[test]
 fn clients_get_right_answers_during_routine_operations() {

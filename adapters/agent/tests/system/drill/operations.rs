@@ -9,10 +9,10 @@ use fastrand::Rng;
 use super::expectations::{Expect, Port};
 use super::fleet::{AGENTS, Fleet, SPREAD, definition};
 use crate::consistency::worker::now;
-use crate::kit::needs::{RELEASED, released_program};
-use crate::kit::sandbox::{self, Cut};
-use crate::kit::wait::until;
-use crate::kit::{Command, Http as _};
+use crate::support::needs::{RELEASED, released_program};
+use crate::support::sandbox::{self, Cut};
+use crate::support::wait::until;
+use crate::support::{Command, Http as _};
 
 const SECOND: Duration = Duration::from_secs(1);
 /// The documented time until a lost host is marked as failed.

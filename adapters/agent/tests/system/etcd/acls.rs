@@ -2,8 +2,8 @@
 
 use serde_json::json;
 
-use crate::kit::etcd::Etcd;
-use crate::kit::{Agent, Http as _, needs};
+use crate::support::etcd::Etcd;
+use crate::support::{Agent, Http as _, needs};
 
 #[tokio::test]
 async fn a_revoked_manager_can_neither_read_nor_create_tokens_through_another_agent() {

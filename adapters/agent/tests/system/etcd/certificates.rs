@@ -6,7 +6,7 @@ use std::path::Path;
 
 use rcgen::{BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair};
 
-use crate::kit::own_ip;
+use crate::support::own_ip;
 
 /// Files in PEM, all vouched for by one authority.
 pub(crate) struct Certificates {

@@ -1,8 +1,8 @@
 //! A second agent with the same name shares the first one's liveness record in etcd.
 
-use crate::kit::etcd::Etcd;
-use crate::kit::wait::{poll, until};
-use crate::kit::{Agent, Http as _, needs};
+use crate::support::etcd::Etcd;
+use crate::support::wait::{poll, until};
+use crate::support::{Agent, Http as _, needs};
 
 #[test]
 fn the_sessions_of_an_agent_do_not_expire_with_its_duplicate() {

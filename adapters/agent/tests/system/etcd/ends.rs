@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use super::on;
-use crate::kit::etcd::Etcd;
-use crate::kit::wait::{TIMEOUT, until_async};
-use crate::kit::{Agent, Cluster, Http, needs};
+use crate::support::etcd::Etcd;
+use crate::support::wait::{TIMEOUT, until_async};
+use crate::support::{Agent, Cluster, Http, needs};
 
 async fn begin(agent: &impl Http, body: Value) -> String {
     let answer = agent.put("/v1/session/create", body).await;

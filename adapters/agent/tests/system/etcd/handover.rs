@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 use tidings_client::discovery::Discovery;
 
-use crate::kit::etcd::{Etcd, leader};
-use crate::kit::wait::until;
-use crate::kit::{Agent, Http as _, Process, needs};
+use crate::support::etcd::{Etcd, leader};
+use crate::support::wait::until;
+use crate::support::{Agent, Http as _, Process, needs};
 
 /// A command that takes 1.5 s to exit.
 const SLOW_EXIT: &str =

@@ -4,8 +4,8 @@ use chrono::{DateTime, SubsecRound as _, Utc};
 use serde_json::json;
 
 use super::on;
-use crate::kit::etcd::Etcd;
-use crate::kit::{Http as _, needs};
+use crate::support::etcd::Etcd;
+use crate::support::{Http as _, needs};
 
 #[tokio::test]
 async fn a_lock_shows_its_host_and_time_at_another_agent() {

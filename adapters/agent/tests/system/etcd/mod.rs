@@ -9,14 +9,12 @@ mod holders;
 mod proxy;
 mod recorded;
 mod same;
-#[allow(dead_code)]
-pub(crate) mod server;
 mod sizes;
 mod stored;
 mod tls;
 mod trouble;
 
-use crate::kit::{Agent, InProcessAgent};
+use crate::support::{Agent, InProcessAgent};
 
 /// Starts an agent whose store is at this URL.
 async fn on(name: &str, store: &str) -> InProcessAgent {

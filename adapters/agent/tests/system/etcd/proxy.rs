@@ -5,8 +5,8 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::on;
-use crate::kit::etcd::Etcd;
-use crate::kit::{Http as _, needs, tidings};
+use crate::support::etcd::Etcd;
+use crate::support::{Http as _, needs, tidings};
 
 #[tokio::test]
 async fn behind_its_proxy_sessions_are_renewed_clients_woken_and_leaders_stay() {

@@ -1,8 +1,8 @@
 //! Replays the requests recorded from Consul against a store in etcd.
 
-use crate::kit::etcd::Etcd;
-use crate::kit::needs;
-use crate::kit::recordings::{self, Indexes};
+use crate::support::etcd::Etcd;
+use crate::support::needs;
+use crate::support::recordings::{self, Indexes};
 
 #[tokio::test]
 async fn keys_sessions_and_transactions_go_as_recorded() {

@@ -9,8 +9,8 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value, json};
 
 use super::on;
-use crate::kit::etcd::Etcd;
-use crate::kit::{Agent, Http as _, needs};
+use crate::support::etcd::Etcd;
+use crate::support::{Agent, Http as _, needs};
 
 /// Transactions of up to five steps.
 const ROUNDS: usize = 250;

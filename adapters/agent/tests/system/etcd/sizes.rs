@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use super::on;
-use crate::kit::etcd::Etcd;
-use crate::kit::{Agent, Http as _, InProcessAgent, Response, needs};
+use crate::support::etcd::Etcd;
+use crate::support::{Agent, Http as _, InProcessAgent, Response, needs};
 
 async fn session(agent: &InProcessAgent) -> String {
     agent.put("/v1/session/create", "").await.json()["ID"].as_str().unwrap().to_owned()

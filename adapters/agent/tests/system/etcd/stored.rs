@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 
 use serde_json::{Value, json};
 
-use crate::kit::etcd::Etcd;
-use crate::kit::wait::until;
-use crate::kit::{Agent, AgentBuilder, Http as _, needs};
+use crate::support::etcd::Etcd;
+use crate::support::wait::until;
+use crate::support::{Agent, AgentBuilder, Http as _, needs};
 
 const STORED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored");
 

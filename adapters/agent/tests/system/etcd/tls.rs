@@ -3,8 +3,8 @@
 use serde_json::json;
 
 use super::certificates::Certificates;
-use crate::kit::etcd::Etcd;
-use crate::kit::{Agent, Http as _, needs};
+use crate::support::etcd::Etcd;
+use crate::support::{Agent, Http as _, needs};
 
 #[tokio::test]
 async fn certificates_open_the_door_both_ways() {

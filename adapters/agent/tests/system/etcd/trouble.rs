@@ -9,9 +9,9 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::on;
-use crate::kit::etcd::{Etcd, leader};
-use crate::kit::wait::TIMEOUT;
-use crate::kit::{Http as _, needs};
+use crate::support::etcd::{Etcd, leader};
+use crate::support::wait::TIMEOUT;
+use crate::support::{Http as _, needs};
 
 const PASSWORD: &str = "s3cret";
 

@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 
 use super::browser::Browser;
 use super::ui_agent;
-use crate::kit::access::{config, secret};
-use crate::kit::{Http as _, needs};
+use crate::support::access::{config, secret};
+use crate::support::{Http as _, needs};
 
 #[test]
 fn the_page_explains_empty_lists_and_takes_a_token() {

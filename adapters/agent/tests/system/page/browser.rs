@@ -6,8 +6,8 @@ use std::sync::{Condvar, Mutex};
 
 use serde_json::{Value, json};
 
-use crate::kit::wait::poll;
-use crate::kit::{Command, Http as _, Process, own_port};
+use crate::support::wait::poll;
+use crate::support::{Command, Http as _, Process, own_port};
 
 /// More browsers at once would starve the tests that run beside them.
 const BROWSERS_MAX: usize = 4;

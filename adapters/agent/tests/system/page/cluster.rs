@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::browser::Browser;
 use super::ui_agent;
-use crate::kit::{Agent, Http as _, needs, shell};
+use crate::support::{Agent, Http as _, needs, shell};
 
 const FIRST_CELLS: &str = "tbody td:first-child";
 const INSTANCES: &str = ".instances td:first-child b";

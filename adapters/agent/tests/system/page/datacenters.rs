@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::browser::Browser;
 use super::ui_agent;
-use crate::kit::{Http as _, needs, own_addr};
+use crate::support::{Http as _, needs, own_addr};
 
 #[test]
 fn the_reader_chooses_a_datacenter() {

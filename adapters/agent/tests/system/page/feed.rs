@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use serde_json::{Value, json};
 
 use super::ui_agent;
-use crate::kit::Http as _;
-use crate::kit::wait::poll;
+use crate::support::Http as _;
+use crate::support::wait::poll;
 
 /// A client that applies each response as the manual describes.
 struct Follower {

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::browser::Browser;
 use super::ui_agent;
-use crate::kit::{Http as _, needs};
+use crate::support::{Http as _, needs};
 
 /// Leaves the page open in a tab that reports its state to the others, and continues in a new tab.
 fn open_hidden_tab(browser: &Browser, url: &str) {

@@ -11,7 +11,7 @@ mod problems;
 mod services;
 mod store;
 
-use crate::kit::{Agent, AgentBuilder};
+use crate::support::{Agent, AgentBuilder};
 
 /// An agent that serves the page, with the default timing profile.
 fn ui_agent(name: &str) -> AgentBuilder {

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::browser::Browser;
 use super::ui_agent;
-use crate::kit::{Http as _, needs};
+use crate::support::{Http as _, needs};
 
 #[test]
 fn a_problem_of_the_store_is_listed_before_those_of_services() {

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::browser::Browser;
 use super::ui_agent;
-use crate::kit::{Http as _, needs};
+use crate::support::{Http as _, needs};
 
 #[test]
 fn a_service_without_a_healthy_instance_comes_first() {

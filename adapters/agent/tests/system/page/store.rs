@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::browser::Browser;
 use super::ui_agent;
-use crate::kit::{Agent, Http as _, needs};
+use crate::support::{Agent, Http as _, needs};
 
 const PREFIX: &str = "/ops/tidings";
 /// The token, which is not ASCII.

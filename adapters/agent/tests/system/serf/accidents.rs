@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use crate::kit::wait::poll_within;
-use crate::kit::{needs, own_addr};
 use crate::serf::harness::{BOTH, LONG_TIMEOUT, Peer, Tidings, all_alive, all_see};
+use crate::support::wait::poll_within;
+use crate::support::{needs, own_addr};
 
 #[test]
 fn a_new_agent_that_is_joined_runs_old_events_only_with_replay() {

@@ -2,10 +2,10 @@
 
 use serde_json::json;
 
-use crate::kit::needs;
-use crate::kit::wait::poll_within;
 use crate::serf::harness::LONG_TIMEOUT;
 use crate::serf::network::{NETWORKS, Network};
+use crate::support::needs;
+use crate::support::wait::poll_within;
 
 pub(super) const JOIN: &str = "-retry-join=10.77.0.1";
 

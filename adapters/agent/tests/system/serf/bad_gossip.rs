@@ -8,9 +8,9 @@ use tidings_core::wire::msgpack::Writer;
 use tidings_core::wire::serf_message::SerfType;
 use tidings_core::wire::{Keyring, compress, crc, lzw, seal};
 
-use crate::kit::needs;
 use crate::serf::harness::{Peer, Serf};
 use crate::serf::hostile::{Draw, Target, many_connections, pack, read_to_end, recorded};
+use crate::support::needs;
 
 const COMPOUND: u8 = MessageType::Compound as u8;
 const USER: u8 = MessageType::User as u8;

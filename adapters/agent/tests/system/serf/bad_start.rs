@@ -6,8 +6,8 @@
 use std::fs;
 use std::net::{TcpListener, UdpSocket};
 
-use crate::kit::{Command, Host, assert_contains, needs, tidings};
 use crate::serf::harness::{LONG_TIMEOUT, Peer, Tidings};
+use crate::support::{Command, Host, assert_contains, needs, tidings};
 
 /// `tidings agent` at addresses that no other test has.
 fn agent_on(host: &Host) -> Command {

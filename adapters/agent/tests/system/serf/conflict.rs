@@ -1,7 +1,7 @@
 //! Two agents of one name: the majority keeps the one it knows.
 
-use crate::kit::needs;
 use crate::serf::harness::{BOTH, Peer, Program, Serf, Tidings, all_see};
+use crate::support::needs;
 
 /// A cluster whose first member's name a newcomer takes; the newcomer ends by itself.
 fn newcomer_loses(incumbent: Program, newcomer: Program) {

@@ -10,11 +10,11 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
-use crate::kit::needs::Need;
-use crate::kit::wait::poll_within;
-use crate::kit::{Agent, Command, Host, Process, needs, shell};
 use crate::serf::harness::LONG_TIMEOUT;
 use crate::serf::network::works_in_named_network;
+use crate::support::needs::Need;
+use crate::support::wait::poll_within;
+use crate::support::{Agent, Command, Host, Process, needs, shell};
 
 const VDE: Need = Need::Program("vde_switch", "-v", "vde-switch");
 const TAP_DEVICES: Need =

@@ -2,9 +2,9 @@
 
 use serde_json::Value;
 
-use crate::kit::needs;
-use crate::kit::wait::poll_within;
 use crate::serf::harness::{LONG_TIMEOUT, Peer, Serf, Tidings, all_alive};
+use crate::support::needs;
+use crate::support::wait::poll_within;
 
 #[test]
 fn serf_s_agents_are_tried_without_a_word_and_named_when_they_hang() {

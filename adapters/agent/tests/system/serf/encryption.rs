@@ -2,9 +2,9 @@
 
 use serde_json::{Value, json};
 
-use crate::kit::wait::poll_within;
-use crate::kit::{Output, needs};
 use crate::serf::harness::{LONG_TIMEOUT, Peer, Serf, Tidings, all_alive};
+use crate::support::wait::poll_within;
+use crate::support::{Output, needs};
 
 const KEY: &str = "T0xET0xET0xET0xET0xEIQ==";
 

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::kit::needs;
-use crate::kit::wait::poll_within;
 use crate::serf::harness::{LONG_TIMEOUT, Peer, Serf, Tidings, all_alive};
+use crate::support::needs;
+use crate::support::wait::poll_within;
 
 /// How often the agent is killed, unless the environment sets another number.
 const KILLS: usize = 20;

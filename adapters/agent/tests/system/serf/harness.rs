@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::kit::wait::poll_within;
-use crate::kit::{Agent, AgentBuilder, Command, PROGRAM};
+use crate::support::wait::poll_within;
+use crate::support::{Agent, AgentBuilder, Command, PROGRAM};
 
 /// The time limit for waits and commands in this suite, which is longer than the kit's.
 pub(crate) const LONG_TIMEOUT: Duration = Duration::from_secs(90);

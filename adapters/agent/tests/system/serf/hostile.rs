@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use tidings_core::wire::msgpack::{Dialect, Writer};
 
-use crate::kit::own_addr;
-use crate::kit::wait::poll_within;
 use crate::serf::harness::{LONG_TIMEOUT, Peer, Tidings, all_alive};
+use crate::support::own_addr;
+use crate::support::wait::poll_within;
 
 /// The most an agent under attack may ever hold, in KiB.
 const MEMORY_MAX: u64 = 100 << 10;

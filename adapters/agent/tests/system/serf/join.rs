@@ -2,9 +2,9 @@
 
 use std::net::Ipv6Addr;
 
-use crate::kit::wait::poll_within;
-use crate::kit::{AgentBuilder, needs, own_port};
 use crate::serf::harness::{LONG_TIMEOUT, Peer, Program, Serf, Tidings, all_alive, all_see};
+use crate::support::wait::poll_within;
+use crate::support::{AgentBuilder, needs, own_port};
 
 const KEY: &str = "-encrypt=AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
 

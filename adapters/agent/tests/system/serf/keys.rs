@@ -1,8 +1,8 @@
 //! Key rotation in a running cluster of both programs.
 
-use crate::kit::needs;
-use crate::kit::wait::poll_within;
 use crate::serf::harness::{LONG_TIMEOUT, Peer, Program, Serf, Tidings, all_alive};
+use crate::support::needs;
+use crate::support::wait::poll_within;
 
 const OLD: &str = "T0xET0xET0xET0xET0xEIQ==";
 const NEW: &str = "TkVXTkVXTkVXTkVXTkVXTkVXTkVXTkVXTkVXTkVXTkU=";

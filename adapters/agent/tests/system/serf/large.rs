@@ -5,9 +5,9 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::kit::needs;
-use crate::kit::wait::poll_within;
 use crate::serf::harness::{LONG_TIMEOUT, Peer, Program, Serf, Tidings, all_alive};
+use crate::support::needs;
+use crate::support::wait::poll_within;
 
 const SIZE: usize = 60_000;
 

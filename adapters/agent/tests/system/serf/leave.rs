@@ -4,9 +4,9 @@ use std::net::TcpListener;
 
 use serde_json::json;
 
-use crate::kit::needs;
-use crate::kit::wait::poll_within;
 use crate::serf::harness::{BOTH, LONG_TIMEOUT, Peer, Program, Serf, Tidings, all_alive, all_see};
+use crate::support::needs;
+use crate::support::wait::poll_within;
 
 /// Two that stay, one of each program, and one that goes.
 ///

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::fs;
 
-use crate::kit::needs;
-use crate::kit::wait::poll_within;
 use crate::serf::harness::{BOTH, LONG_TIMEOUT, Peer, Program, Serf, Tidings};
 use crate::serf::join::four;
+use crate::support::needs;
+use crate::support::wait::poll_within;
 
 const GREET: &str =
     "-event-handler=query:greet=echo \"$SERF_SELF_NAME ($SERF_TAG_ROLE): $SERF_QUERY_NAME $(cat)\"";

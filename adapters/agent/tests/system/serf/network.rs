@@ -6,10 +6,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use serde_json::Value;
 
-use crate::kit::needs::Need;
-use crate::kit::wait::poll_within;
-use crate::kit::{Agent, AgentBuilder, Command, Host, needs, shell, tidings};
 use crate::serf::harness::LONG_TIMEOUT;
+use crate::support::needs::Need;
+use crate::support::wait::poll_within;
+use crate::support::{Agent, AgentBuilder, Command, Host, needs, shell, tidings};
 
 const HOSTS: [&str; 4] = ["a", "b", "c", "d"];
 /// The host that is queried. Firewall rules are set on the others.

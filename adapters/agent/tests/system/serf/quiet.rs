@@ -3,8 +3,8 @@
 use std::thread::sleep;
 use std::time::Duration;
 
-use crate::kit::needs;
 use crate::serf::harness::{Peer, Serf, Tidings, all_alive};
+use crate::support::needs;
 
 /// Long enough for some ten probes of each member by each other.
 const WHILE: Duration = Duration::from_secs(28);

@@ -10,9 +10,9 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 
-use crate::kit::needs;
-use crate::kit::wait::poll_within;
 use crate::serf::harness::{LONG_TIMEOUT, Peer, Tidings, all_alive, all_see};
+use crate::support::needs;
+use crate::support::wait::poll_within;
 
 const NOT_REPLAYED: [(&str, &str); 13] = [
     ("agent-syslog-no-daemon", "Serf exits, we retry: containers.rs starts the daemon late"),

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use tidings_core::Restored;
 
-use crate::kit::{AgentBuilder, Host, needs};
 use crate::serf::harness::{Peer, Program, Serf, Tidings, all_alive};
 use crate::serf::recorded::{normal, recorded};
+use crate::support::{AgentBuilder, Host, needs};
 
 /// Starts an agent with a recorded snapshot, in which the agent's address replaces the recorded one.
 fn start_from_snapshot(agent: AgentBuilder, case: &str, recorded_ip: &str) -> Peer {

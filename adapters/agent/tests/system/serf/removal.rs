@@ -1,7 +1,7 @@
 //! Removals in a cluster of both programs: two agents of each, and one that is to go.
 
-use crate::kit::needs;
 use crate::serf::harness::{BOTH, Peer, Program, Serf, Tidings, all_alive, all_see};
+use crate::support::needs;
 
 fn four_and(program: Program) -> [Peer; 5] {
     let all = [

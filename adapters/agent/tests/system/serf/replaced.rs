@@ -2,9 +2,9 @@
 
 use serde_json::json;
 
-use crate::kit::wait::poll_within;
-use crate::kit::{AgentBuilder, Host, needs};
 use crate::serf::harness::{LONG_TIMEOUT, Peer, Serf, Tidings};
+use crate::support::wait::poll_within;
+use crate::support::{AgentBuilder, Host, needs};
 
 const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
 const KEY: &str = "ZWlnaHQgYW5kIGVpZ2h0IQ==";

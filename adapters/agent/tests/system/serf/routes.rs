@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use tempfile::TempDir;
 
-use crate::kit::{Agent, needs};
 use crate::serf::network::{NETWORKS, Network};
+use crate::support::{Agent, needs};
 
 struct Installation {
     network: Network,

@@ -1,8 +1,8 @@
 //! Services come and go in a cluster that real Serf agents share: these receive nothing of it.
 
-use crate::kit::wait::poll_within;
-use crate::kit::{needs, own_addr};
 use crate::serf::harness::{LONG_TIMEOUT, Peer, Serf, Tidings, all_alive};
+use crate::support::wait::poll_within;
+use crate::support::{needs, own_addr};
 
 #[track_caller]
 fn wait_for_instances(agent: &Peer, service: &str, instances: usize) {

@@ -4,9 +4,9 @@ use std::fs;
 use std::thread::sleep;
 use std::time::Duration;
 
-use crate::kit::{Agent, needs};
 use crate::serf::addresses::JOIN;
 use crate::serf::network::{NETWORKS, Network};
+use crate::support::{Agent, needs};
 
 /// Longer than an agent takes to notice a loss, and to give up on the interface.
 const DECISION_TIME: Duration = Duration::from_secs(12);

@@ -5,12 +5,12 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use crate::kit::needs;
-use crate::kit::wait::poll_within;
 use crate::serf::addresses::JOIN;
 use crate::serf::harness::LONG_TIMEOUT;
 use crate::serf::network::{NETWORKS, Network};
 use crate::serf::templates::{register, wait_until_offered_at};
+use crate::support::needs;
+use crate::support::wait::poll_within;
 
 /// Waits for the check, and then looks up the service on that host.
 fn assert_withdrawn(network: &Network, host: &str, ip: &str) {

@@ -1,8 +1,8 @@
 //! The first steps of a user: three agents on one host, events and queries with scripts.
 
-use crate::kit::wait::poll_within;
-use crate::kit::{needs, own_ip};
 use crate::serf::harness::{LONG_TIMEOUT, Peer, Program, Tidings, all_alive};
+use crate::support::wait::poll_within;
+use crate::support::{needs, own_ip};
 
 /// What the first steps use: one address, three ports each.
 fn node(number: u16, ip: &str) -> Peer {

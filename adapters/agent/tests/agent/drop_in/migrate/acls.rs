@@ -6,7 +6,7 @@ use chrono::{Days, SecondsFormat, Utc};
 use serde_json::{Value, json};
 
 use super::{Pair, identity, store_host, with_status};
-use crate::kit::{Agent, Http as _, assert_contains};
+use crate::support::{Agent, Http as _, assert_contains};
 
 const POLICIES: [(&str, &str); 7] = [
     ("dollar", r#"key "$${a}" { policy = "read" }"#),

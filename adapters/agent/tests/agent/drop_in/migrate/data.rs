@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{Pair, with_status};
-use crate::kit::{Agent, Http as _, assert_contains};
+use crate::support::{Agent, Http as _, assert_contains};
 
 fn contents(agent: &Agent) -> Vec<[Value; 3]> {
     let entries = agent.get("/v1/kv/a/?recurse").send().ok().json();

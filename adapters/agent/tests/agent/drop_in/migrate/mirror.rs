@@ -5,8 +5,8 @@ use std::net::TcpListener;
 use serde_json::{Value, json};
 
 use super::{Pair, store_host};
-use crate::kit::wait::until;
-use crate::kit::{Agent, Http as _};
+use crate::support::wait::until;
+use crate::support::{Agent, Http as _};
 
 fn register(agent: &Agent, tag: &str, status: &str) {
     let check =

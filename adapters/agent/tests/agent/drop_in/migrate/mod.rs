@@ -14,7 +14,7 @@ use std::thread;
 
 use serde_json::{Value, json};
 
-use crate::kit::{Agent, AgentBuilder, Command, Http as _, tidings};
+use crate::support::{Agent, AgentBuilder, Command, Http as _, tidings};
 
 fn store_host() -> AgentBuilder {
     Agent::named("alpha").flags("-store -data-dir=data")

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::{Pair, store_host};
 use crate::drop_in::{copy_stored, stored_answer};
-use crate::kit::{Http as _, assert_contains};
+use crate::support::{Http as _, assert_contains};
 
 fn start(release: &str) -> Pair {
     let mut tidings = store_host().build();

@@ -4,8 +4,8 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::{Value, json};
 
 use super::{Pair, identity, store_host, with_status};
-use crate::kit::wait::until;
-use crate::kit::{Agent, Http as _, assert_contains};
+use crate::support::wait::until;
+use crate::support::{Agent, Http as _, assert_contains};
 
 const KEYS: [&str; 2] = ["MTIzNDU2Nzg5MDEyMzQ1Ng==", "YWJjZGVmZ2hpamtsbW5vcA=="];
 const ROOT_HASH: &str = "v1:5b8ffed0aa647829b59e58178b48b24d51d568e639d412809fc166c20dcc3cfe";

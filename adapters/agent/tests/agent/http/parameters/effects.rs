@@ -5,8 +5,8 @@ use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
 
 use crate::datacenters::Datacenter;
-use crate::kit::access::{OPERATOR, config, secret};
-use crate::kit::{Agent, Http as _, InProcessAgent};
+use crate::support::access::{OPERATOR, config, secret};
+use crate::support::{Agent, Http as _, InProcessAgent};
 
 #[tokio::test]
 async fn force_leave_prunes_and_selects_the_pool() {

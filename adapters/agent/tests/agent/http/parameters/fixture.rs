@@ -3,8 +3,8 @@
 use serde_json::json;
 
 use crate::datacenters::Datacenter;
-use crate::kit::access::{OPERATOR, config, secret};
-use crate::kit::{Agent, Http as _, Response};
+use crate::support::access::{OPERATOR, config, secret};
+use crate::support::{Agent, Http as _, Response};
 
 pub(super) struct Fixture {
     home: Datacenter,

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use self::fixture::Fixture;
-use crate::kit::Response;
+use crate::support::Response;
 
 const WAIT: Duration = Duration::from_millis(25);
 /// Attempts to get two responses between which nothing changed in the background.

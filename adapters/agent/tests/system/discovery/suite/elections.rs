@@ -9,7 +9,7 @@ use tokio::time::timeout;
 
 use super::{Place, TIMEOUT, until};
 use crate::discovery::process;
-use crate::kit::Process;
+use crate::support::Process;
 
 /// TTL of candidates that resign: the longest that all stores allow, and longer than any test waits.
 const SEAT: Duration = Duration::from_secs(40);

@@ -15,9 +15,9 @@ use tokio::time::{sleep, timeout};
 
 use self::server::{Server, ZOOKEEPER, has_jar, java};
 use crate::discovery::suite::{self, Place, Trouble};
-use crate::kit::needs::Need;
-use crate::kit::wait::{TIMEOUT, until_async};
-use crate::kit::{Process, needs, own_addr};
+use crate::support::needs::Need;
+use crate::support::wait::{TIMEOUT, until_async};
+use crate::support::{Process, needs, own_addr};
 
 /// TTL of records that must not expire during a test.
 const LONG: Duration = Duration::from_secs(30);

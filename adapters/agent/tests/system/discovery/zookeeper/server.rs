@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 
-use crate::kit::needs::Need;
-use crate::kit::wait::until;
-use crate::kit::{self, Command, Host, own_ip};
+use crate::support::needs::Need;
+use crate::support::wait::until;
+use crate::support::{self, Command, Host, own_ip};
 
 /// Where Debian has the classes.
 const JARS: &str = "/usr/share/java";
@@ -18,7 +18,7 @@ const JARS: &str = "/usr/share/java";
 pub(crate) struct Server {
     /// `host:port` for clients.
     pub(crate) addr: String,
-    jvm: kit::Server,
+    jvm: support::Server,
     dir: TempDir,
 }
 
@@ -69,7 +69,7 @@ impl Server {
             std::fs::write(dir.path().join("zoo.cfg"), config).unwrap();
             let command = java("java", &["zookeeper"], dir.path())
                 .line("org.apache.zookeeper.server.quorum.QuorumPeerMain zoo.cfg");
-            let jvm = kit::Server::new(Host::new(ip, &[]), command.dir(dir.path()).merged());
+            let jvm = support::Server::new(Host::new(ip, &[]), command.dir(dir.path()).merged());
             let mut server = Server { addr: format!("{ip}:2181"), jvm, dir };
             server.start(n);
             server

@@ -2,7 +2,7 @@
 
 use super::fault::{Binding, Fault, Firewall};
 use super::plan::{Change, HOSTS, Plan, Slot};
-use crate::kit::sandbox::Cut;
+use crate::support::sandbox::Cut;
 
 const FAIL: Change = Change::Fail { output_len: 20 };
 

@@ -16,7 +16,7 @@ use tokio::time::{sleep, timeout};
 use super::ledger::{Client, Ledger, Sample};
 use super::machine::HTTP;
 use crate::drill::expectations::{Lookup, Port};
-use crate::kit::Http as _;
+use crate::support::Http as _;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 const BLOCKING_WAIT: Duration = Duration::from_secs(10);

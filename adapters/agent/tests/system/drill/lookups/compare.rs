@@ -9,7 +9,7 @@ use super::plan::{Plan, Planned};
 use super::systems::System;
 use super::{cases, run};
 use crate::consistency::seeds;
-use crate::kit::{needs, sandbox};
+use crate::support::{needs, sandbox};
 
 /// Tells a sandbox its plan and system, as in `seed-7-Consul`.
 const TITLE: &str = "TIDINGS_LOOKUPS_RUN";

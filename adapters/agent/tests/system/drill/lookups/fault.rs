@@ -1,6 +1,6 @@
 //! The kinds of lasting faults: the table in `docs/faults.md`, and what happens in the life of a host.
 
-use crate::kit::sandbox::Cut;
+use crate::support::sandbox::Cut;
 
 /// What a firewall does with a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

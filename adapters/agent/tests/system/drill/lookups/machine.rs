@@ -10,7 +10,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinHandle;
 
 use crate::drill::expectations::Port;
-use crate::kit::{Agent, AgentBuilder, Host, Request, Response, sandbox};
+use crate::support::{Agent, AgentBuilder, Host, Request, Response, sandbox};
 
 /// The agent's HTTP address on every host. It still works when the host loses its other addresses.
 pub(super) const HTTP: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 8500);

@@ -12,9 +12,9 @@ use super::site::{ALL_LOOKUPS, Site, definition, ports, ttl_check};
 use super::truth::DEADLINE;
 use super::{HOLD, TAGS, deploy_broken, fail_and_recover, in_sandbox, update_healthy};
 use crate::drill::fleet::tested_program;
-use crate::kit::needs::released_program;
-use crate::kit::wait::{poll, poll_within};
-use crate::kit::{Http as _, needs};
+use crate::support::needs::released_program;
+use crate::support::wait::{poll, poll_within};
+use crate::support::{Http as _, needs};
 
 #[test]
 #[ignore = "needs an idle machine, and TIDINGS_RELEASED"]

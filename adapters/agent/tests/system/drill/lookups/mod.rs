@@ -40,8 +40,8 @@ use self::machine::HTTP;
 use self::site::{ALL_LOOKUPS, Site, definition, ttl_check};
 use super::expectations::Port;
 use super::fleet::tested_program;
-use crate::kit::sandbox::{self, Cut};
-use crate::kit::{Host, Http as _, needs};
+use crate::support::sandbox::{self, Cut};
+use crate::support::{Host, Http as _, needs};
 
 /// Kinds of packets, in the syntax of nft.
 const UDP: &str = "meta l4proto udp";

@@ -2,8 +2,8 @@
 
 use super::fault::{Fault, Firewall};
 use super::{LARGE_UDP, UDP};
-use crate::kit::Command;
-use crate::kit::sandbox::{self, Cut, TEST};
+use crate::support::Command;
+use crate::support::sandbox::{self, Cut, TEST};
 
 pub(super) const CONTAINER_BRIDGE: &str = "172.17.0.1";
 /// Connections to the gossip port, and to Consul's RPC port.

@@ -11,8 +11,8 @@ use super::site::{ALL_LOOKUPS, Site, noise};
 use super::{HOLD, LARGE_UDP, TAGS, TCP_CONNECTIONS, UDP, in_sandbox};
 use crate::drill::expectations::{Lookup, Port};
 use crate::drill::fleet::tested_program;
-use crate::kit::sandbox::{self, Cut};
-use crate::kit::wait::{poll, until};
+use crate::support::sandbox::{self, Cut};
+use crate::support::wait::{poll, until};
 
 const OWNER: usize = 1;
 const READER: usize = 2;

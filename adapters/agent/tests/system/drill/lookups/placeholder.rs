@@ -8,9 +8,9 @@ use serde_json::{Value, json};
 use super::site::{Site, noise};
 use super::{TCP_CONNECTIONS, in_sandbox};
 use crate::drill::fleet::tested_program;
-use crate::kit::Response;
-use crate::kit::sandbox::{self, Cut};
-use crate::kit::wait::until;
+use crate::support::Response;
+use crate::support::sandbox::{self, Cut};
+use crate::support::wait::until;
 
 const PLACEHOLDER: &str = "_pending_checks:web";
 const OWNER: usize = 0;

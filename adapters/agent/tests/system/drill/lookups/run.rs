@@ -24,7 +24,7 @@ use super::truth::{DEADLINE, REGISTRATION, Truth};
 use super::{TAGS, network};
 use crate::consistency::worker::now;
 use crate::drill::expectations::Port;
-use crate::kit::{Http as _, Process, sandbox};
+use crate::support::{Http as _, Process, sandbox};
 
 const SECOND: Duration = Duration::from_secs(1);
 const PACE: Pace = Pace { pause: SECOND, reuse: SECOND };

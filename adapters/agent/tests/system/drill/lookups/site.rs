@@ -16,8 +16,8 @@ use super::ledger::{Client, Findings, Instance, Ledger, Samples};
 use super::machine::{Behavior, HTTP, Machine, tidings_agent};
 use super::truth::{DEADLINE, Truth};
 use crate::drill::expectations::{Lookup, Port};
-use crate::kit::wait::until;
-use crate::kit::{Command, Host, Http as _, Response, sandbox};
+use crate::support::wait::until;
+use crate::support::{Command, Host, Http as _, Response, sandbox};
 
 pub(super) const ALL_LOOKUPS: [Lookup; 3] = [Lookup::Http, Lookup::BlockingQuery, Lookup::Dns];
 /// For drills with up to hundreds of instances, whose addresses do not change.

@@ -11,8 +11,8 @@ use super::machine::{HTTP, Machine, tidings_agent};
 use super::network;
 use super::plan::{HOSTS, Plan};
 use crate::drill::fleet::tested_program;
-use crate::kit::wait::until;
-use crate::kit::{Agent, AgentBuilder, Command, Host, Http as _, Process, sandbox};
+use crate::support::wait::until;
+use crate::support::{Agent, AgentBuilder, Command, Host, Http as _, Process, sandbox};
 
 /// The agents' working directory, on the sandbox's own file system in memory.
 const DIR: &str = "/run/lookups";

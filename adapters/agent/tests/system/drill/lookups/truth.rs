@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::counts::Exemption;
 use super::fault::{Binding, Fault};
 use super::ledger::{Duty, Expect, Expectations, Instance, Period};
-use crate::kit::sandbox::Cut;
+use crate::support::sandbox::Cut;
 
 /// For a failed check or maintenance mode.
 pub(super) const DEADLINE: Duration = Duration::from_secs(3);

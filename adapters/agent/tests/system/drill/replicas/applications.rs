@@ -10,8 +10,8 @@ use std::{env, mem, thread};
 
 use super::site::{CLIENT, DATABASE, Site};
 use crate::drill::expectations::time_of_day;
-use crate::kit::wait::{TIMEOUT, poll};
-use crate::kit::{Command, Http as _, Process};
+use crate::support::wait::{TIMEOUT, poll};
+use crate::support::{Command, Http as _, Process};
 
 const WRITE_INTERVAL: Duration = Duration::from_millis(50);
 /// Patroni's TTL, which is longer than that of `tidings lock`.

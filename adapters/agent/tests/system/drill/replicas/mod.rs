@@ -12,9 +12,9 @@ use std::env;
 use self::applications::Applications;
 use self::site::{APPLICATION_HOSTS, CLIENT, REDUNDANCY, REPLICA, Site};
 use super::expectations::time_of_day;
-use crate::kit::needs::Need;
-use crate::kit::wait::{poll, until};
-use crate::kit::{Http as _, PROGRAM, needs, sandbox};
+use crate::support::needs::Need;
+use crate::support::wait::{poll, until};
+use crate::support::{Http as _, PROGRAM, needs, sandbox};
 
 type Operation = fn(&mut Site, &mut Applications);
 

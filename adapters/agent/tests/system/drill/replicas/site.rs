@@ -9,9 +9,9 @@ use std::{fs, thread};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::kit::sandbox::{self, Cut};
-use crate::kit::wait::{poll, poll_within};
-use crate::kit::{Agent, Command, Host, Http as _, Response, tidings};
+use crate::support::sandbox::{self, Cut};
+use crate::support::wait::{poll, poll_within};
+use crate::support::{Agent, Command, Host, Http as _, Response, tidings};
 
 pub(super) const REPLICA: &str = "/v1/status/replica";
 pub(super) const REDUNDANCY: &str = "/v1/status/redundancy";

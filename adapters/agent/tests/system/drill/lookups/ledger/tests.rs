@@ -4,7 +4,7 @@ use super::*;
 use crate::drill::lookups::counts::Share;
 use crate::drill::lookups::fault::{Binding, Fault, Firewall};
 use crate::drill::lookups::truth::{DEADLINE, Truth};
-use crate::kit::sandbox::Cut;
+use crate::support::sandbox::Cut;
 
 const INSTANCE: Instance = Instance { service: "web", owner: 1, port: 1000 };
 const CLIENT: Client = Client { host: 0, lookup: Lookup::Dns, service: "web" };

@@ -12,7 +12,7 @@ use tokio::task::JoinHandle;
 
 use super::differences::{reason, recorded};
 use super::unrecorded::{When, steps};
-use crate::kit::{Http as _, Response};
+use crate::support::{Http as _, Response};
 
 /// After so long happens what a recorded request waits for.
 const MEANWHILE: Duration = Duration::from_millis(400);

@@ -1,4 +1,4 @@
-//! Runs `tidings` and other programs in a clean environment. No other file names the binary.
+//! Runs `tidings` and other programs in a clean environment.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -7,16 +7,9 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
+use super::program::{PROGRAM, clean_environment};
 use super::wait::TIMEOUT;
 use super::{Host, Output, Process};
-
-/// The path of the binary under test.
-pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_tidings");
-
-/// The only variables that a command inherits. Others, such as a token that the developer has exported, would change
-/// its behavior. `DOCKER_HOST` comes from `.cargo/config.toml`, and keeps Docker checks away from a real daemon.
-const INHERITED: [&str; 6] =
-    ["PATH", "TMPDIR", "DOCKER_HOST", "RUST_BACKTRACE", "LD_LIBRARY_PATH", "LLVM_PROFILE_FILE"];
 
 /// `tidings` with arguments that are separated by spaces. Add one that contains a space with [`Command::arg`].
 pub(crate) fn tidings(line: &str) -> Command {
@@ -45,12 +38,11 @@ pub(crate) struct Command {
 
 impl Command {
     pub(crate) fn new(program: impl AsRef<OsStr>) -> Command {
-        let inherited = INHERITED.iter().filter_map(|name| Some((name.into(), std::env::var_os(name)?)));
         Command {
             program: program.as_ref().to_owned(),
             args: Vec::new(),
             wrappers: Vec::new(),
-            env: inherited.chain([("TZ".into(), "UTC".into())]).collect(),
+            env: clean_environment().collect(),
             dir: None,
             stdin: None,
             is_merged: false,

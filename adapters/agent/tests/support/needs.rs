@@ -7,7 +7,7 @@ use std::net::UdpSocket;
 use std::process::Stdio;
 
 use tidings_test_support::loopback::has_many_ips;
-use tidings_test_support::skip::skipped;
+use tidings_test_support::skip::{is_full_run, skipped};
 
 use super::{Command, sandbox, shell};
 
@@ -15,7 +15,7 @@ use super::{Command, sandbox, shell};
 macro_rules! needs {
     ($($need:expr),+) => {{
         #[allow(unused_imports, reason = "a test may define all of its needs itself")]
-        use $crate::kit::needs::*;
+        use $crate::support::needs::*;
         if ![$($need),+].iter().all(Need::is_met_or_skip) {
             return;
         }
@@ -111,8 +111,4 @@ pub(crate) const FULL_RUN: Need =
 /// The path of the agent that [`RELEASED`] requires.
 pub(crate) fn released_program() -> String {
     std::env::var("TIDINGS_RELEASED").expect("the test declares that it needs `RELEASED`")
-}
-
-fn is_full_run() -> bool {
-    std::env::var_os("TIDINGS_FULL").is_some_and(|value| !value.is_empty() && value != "0")
 }

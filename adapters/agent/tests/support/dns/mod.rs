@@ -1,3 +1,0 @@
-//! Helpers of the `dns` tests that both programs use.
-
-pub(crate) mod client;

@@ -1,3 +1,0 @@
-//! Helpers of the `start` tests that both programs use.
-
-pub(crate) mod host;
