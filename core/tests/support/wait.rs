@@ -37,12 +37,18 @@ pub async fn until_async(what: &str, mut holds: impl AsyncFnMut() -> bool) {
 
 /// [`poll`] for async tests.
 #[cfg(feature = "tokio")]
-pub async fn poll_async<T>(mut check: impl AsyncFnMut() -> Result<T, String>) -> T {
+pub async fn poll_async<T>(check: impl AsyncFnMut() -> Result<T, String>) -> T {
+    poll_within_async(TIMEOUT, check).await
+}
+
+/// [`poll_within`] for async tests.
+#[cfg(feature = "tokio")]
+pub async fn poll_within_async<T>(limit: Duration, mut check: impl AsyncFnMut() -> Result<T, String>) -> T {
     let start = Instant::now();
     loop {
         match check().await {
             Ok(value) => return value,
-            Err(seen) => tokio::time::sleep(next_pause(start, TIMEOUT, &seen)).await,
+            Err(seen) => tokio::time::sleep(next_pause(start, limit, &seen)).await,
         }
     }
 }

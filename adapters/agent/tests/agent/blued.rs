@@ -106,7 +106,7 @@ async fn apps_and_services_are_one_catalog() {
     let app = "http://10.0.0.1:8081/";
     register(rest(&cluster[0]), app, &["x.c"], &["web"]).await;
     let found =
-        bravo.get("/v1/health/service/x.c").until_async(|it| it.json()[0] != Value::Null).await.json();
+        bravo.get("/v1/health/service/x.c").watch_async(|it| it.json()[0] != Value::Null).await.json();
     let service = &found[0]["Service"];
     assert_eq!((&service["Address"], &service["Port"]), (&json!("10.0.0.1"), &json!(8081)));
     assert_eq!(service["Meta"], json!({ "msd-addr": app }));
@@ -144,7 +144,7 @@ async fn an_app_expires_unless_it_sends_heartbeats() {
     register(alpha, "quiet", &["q.c"], &[]).await;
     register(alpha, "loud", &["l.c"], &[]).await;
     register(alpha, "consumer", &[], &["l.c"]).await;
-    cluster[1].get("/v1/health/service/q.c").until_async(|it| it.json()[0] != Value::Null).await;
+    cluster[1].get("/v1/health/service/q.c").watch_async(|it| it.json()[0] != Value::Null).await;
     let loud = async {
         loop {
             assert!(heartbeat(alpha, "loud").await.0);
@@ -152,8 +152,8 @@ async fn an_app_expires_unless_it_sends_heartbeats() {
         }
     };
     let removal = async {
-        cluster[1].get("/v1/health/service/q.c").until_async(|it| it.json() == json!([])).await;
-        cluster[0].get("/v1/health/service/q.c").until_async(|it| it.json() == json!([])).await;
+        cluster[1].get("/v1/health/service/q.c").watch_async(|it| it.json() == json!([])).await;
+        cluster[0].get("/v1/health/service/q.c").watch_async(|it| it.json() == json!([])).await;
         // It came a moment later.
         wait::until_async("the consumer is forgotten", async || {
             about(alpha, "fetch", "consumer").await.text() == "null"
@@ -171,7 +171,7 @@ async fn an_app_expires_unless_it_sends_heartbeats() {
     assert!(about(alpha, "refresh", "loud").await.json()["isLive"].as_bool().unwrap());
     assert_eq!(cluster[0].rest().unwrap().blued().apps().len(), 1);
     register(alpha, "quiet", &["q.c"], &[]).await;
-    cluster[1].get("/v1/health/service/q.c").until_async(|it| it.json()[0] != Value::Null).await;
+    cluster[1].get("/v1/health/service/q.c").watch_async(|it| it.json()[0] != Value::Null).await;
 }
 
 #[tokio::test]

@@ -50,6 +50,6 @@ fn after_a_kill_apps_and_their_services_are_there_until_their_time_is_over() {
     let fetched = rest.get("/msd/fetch/aHR0cDovLzEwLjAuMC4xOjgw").send().json();
     assert_eq!(fetched["routers"][0]["service"], json!("x.c"), "what it uses is known, too");
     // Its time is that of the new run.
-    agent.get("/v1/catalog/service/x.c").until(|it| it.json() == json!([]));
+    agent.get("/v1/catalog/service/x.c").watch(|it| it.json() == json!([]));
     assert_eq!(rest.get(state).send().json()["isLive"], json!(false));
 }

@@ -100,7 +100,7 @@ impl Command {
         self
     }
 
-    /// Sets how long the test waits for the command to exit.
+    /// Sets how long the test waits for the command to print something, or to exit.
     pub(crate) fn timeout(mut self, timeout: Duration) -> Command {
         self.timeout = timeout;
         self

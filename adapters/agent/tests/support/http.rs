@@ -154,13 +154,40 @@ impl Request {
         poll_async(async || self.check(self.clone().await, &mut holds)).await
     }
 
+    /// Like [`until`](Self::until), but waits for each change with a blocking query, as Consul's clients do.
+    #[track_caller]
+    pub(crate) fn watch(&self, mut holds: impl FnMut(&Response) -> bool) -> Response {
+        let mut index = 0;
+        poll(|| {
+            let response = self.blocking(index).send();
+            index = response.index();
+            self.check(response, &mut holds)
+        })
+    }
+
+    /// [`watch`](Self::watch) for async tests.
+    pub(crate) async fn watch_async(&self, mut holds: impl FnMut(&Response) -> bool) -> Response {
+        let mut index = 0;
+        poll_async(async || {
+            let response = self.blocking(index).await;
+            index = response.index();
+            self.check(response, &mut holds)
+        })
+        .await
+    }
+
+    fn blocking(&self, index: u64) -> Request {
+        let separator = if self.path.contains('?') { '&' } else { '?' };
+        Request { path: format!("{}{separator}index={index}&wait=10s", self.path), ..self.clone() }
+    }
+
     /// Sends the request to a server that may be killed at any moment, and disconnects when the time is up.
     ///
     /// # Errors
     /// There is no complete response in time.
     pub(crate) async fn attempt(self, within: Duration) -> Result<Response, Unanswered> {
         let bytes = self.exchange(within).await.map_err(|(reason, _)| reason)?;
-        Response::try_parse(&bytes).filter(Response::is_complete).ok_or(Unanswered::Lost)
+        Response::parse_complete(&bytes).ok_or(Unanswered::Lost)
     }
 
     /// Sends the request and returns the connection, for a test that reads a stream or disconnects early.

@@ -12,7 +12,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use super::transcript::tail;
-use super::wait::{poll, poll_async, poll_within};
+use super::wait::{poll_within, poll_within_async};
 use super::{Command, Output};
 
 /// The end of an agent's banner. The agent serves clients once it has printed this.
@@ -67,7 +67,7 @@ impl Process {
     /// Waits until it has [printed](Self::printed) a text this many times. Fails at once if its output ends before that.
     #[track_caller]
     pub(crate) fn wait_for(&self, text: &str, times: usize) {
-        let is_found = poll(|| {
+        let is_found = poll_within(self.timeout, || {
             let has_ended = self.stdout.has_ended();
             match self.printed().matches(text).count() {
                 count if count >= times => Ok(true),
@@ -105,7 +105,7 @@ impl Process {
 
     /// [`end`](Self::end) for async tests.
     pub(crate) async fn end_async(mut self) -> Output {
-        poll_async(async || self.output()).await
+        poll_within_async(self.timeout, async || self.output()).await
     }
 
     /// Sends it a signal, and waits for its [end](Self::end).

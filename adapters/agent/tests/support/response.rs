@@ -20,23 +20,37 @@ impl Response {
     /// Parses all the bytes that a server has sent.
     #[track_caller]
     pub(crate) fn parse(bytes: &[u8]) -> Response {
-        let Some(response) = Response::try_parse(bytes) else {
+        let Some((response, _)) = Response::try_parse(bytes) else {
             panic!("not an HTTP response: {:?}", shorten(&String::from_utf8_lossy(bytes)));
         };
         response
     }
 
-    pub(super) fn try_parse(bytes: &[u8]) -> Option<Response> {
+    /// Returns the response only if none of it is missing.
+    pub(super) fn parse_complete(bytes: &[u8]) -> Option<Response> {
+        Response::try_parse(bytes).and_then(|(response, is_complete)| is_complete.then_some(response))
+    }
+
+    /// Returns the response, and whether its body is complete.
+    fn try_parse(bytes: &[u8]) -> Option<(Response, bool)> {
         let end = bytes.windows(4).position(|four| four == b"\r\n\r\n")?;
         let head = String::from_utf8_lossy(&bytes[..end]);
         let mut lines = head.lines();
         let status = lines.next()?.split(' ').nth(1)?.parse().ok()?;
-        let headers = lines.filter_map(|line| line.split_once(": "));
-        let headers =
-            BTreeMap::from_iter(headers.map(|(name, value)| (name.to_lowercase(), value.to_owned())));
+        let headers = lines.filter_map(|line| line.split_once(':'));
+        let headers = BTreeMap::from_iter(
+            headers.map(|(name, value)| (name.to_lowercase(), value.trim_start().to_owned())),
+        );
         let body = &bytes[end + 4..];
-        let joined = headers.contains_key("transfer-encoding").then(|| join_chunks(body)).flatten();
-        Some(Response { status, headers, body: joined.unwrap_or_else(|| body.to_vec()) })
+        let joined = headers.contains_key("transfer-encoding").then(|| join_chunks(body));
+        let is_complete = match &joined {
+            Some(chunks) => chunks.is_some(),
+            None => headers.get("content-length").is_none_or(|len| *len == body.len().to_string()),
+        };
+        Some((
+            Response { status, headers, body: joined.flatten().unwrap_or_else(|| body.to_vec()) },
+            is_complete,
+        ))
     }
 
     /// Reads one response from an open connection. If the body is a stream, it stays unread.
@@ -50,10 +64,6 @@ impl Response {
         response.body = vec![0; response.headers.get("content-length").map_or(0, |len| len.parse().unwrap())];
         stream.read_exact(&mut response.body).unwrap();
         response
-    }
-
-    pub(super) fn is_complete(&self) -> bool {
-        self.headers.get("content-length").is_none_or(|len| *len == self.body.len().to_string())
     }
 
     /// Asserts that the status is 200.

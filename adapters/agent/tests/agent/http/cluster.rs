@@ -25,7 +25,7 @@ async fn a_write_to_one_agent_is_visible_at_the_other() {
     bravo.put("/v1/agent/service/register", body).await.ok();
     let found = alpha
         .get("/v1/health/service/web")
-        .until_async(|it| it.json()[0]["Service"]["Port"] == json!(80))
+        .watch_async(|it| it.json()[0]["Service"]["Port"] == json!(80))
         .await
         .json();
     assert_eq!(found[0]["Node"]["Node"], json!("bravo"));
@@ -35,10 +35,10 @@ async fn a_write_to_one_agent_is_visible_at_the_other() {
         let checks = found[0]["Checks"].as_array().unwrap();
         checks.iter().any(|it| it["Status"] == json!("critical") && it["Output"] == json!("no"))
     };
-    alpha.get("/v1/health/service/web").until_async(critical).await;
+    alpha.get("/v1/health/service/web").watch_async(critical).await;
     assert_eq!(alpha.get("/v1/health/service/web?passing").await.json(), json!([]));
     bravo.put("/v1/agent/service/deregister/web", "").await.ok();
-    alpha.get("/v1/health/service/web").until_async(|it| it.json() == json!([])).await;
+    alpha.get("/v1/health/service/web").watch_async(|it| it.json() == json!([])).await;
 }
 
 #[tokio::test]
@@ -49,13 +49,13 @@ async fn services_on_a_failed_node_are_not_counted_as_passing() {
         let body = json!({"ID": id, "Name": "web", "Tags": [id], "Check": check}).to_string();
         agent.put("/v1/agent/service/register", &body).await.ok();
     }
-    alpha.get("/v1/health/service/web").until_async(has_len(2)).await;
+    alpha.get("/v1/health/service/web").watch_async(has_len(2)).await;
     let count = |passing, failed| json!({"web": {"Tags": ["here", "there"], "Passing": passing, "Warning": 0, "Critical": 0, "Failed": failed}});
     assert_eq!(alpha.get("/v1/health/services").await.json(), count(2, 0));
     bravo.control().node().shutdown().await.unwrap();
     alpha
         .get("/v1/health/state/critical")
-        .until_async(|it| it.json()[0]["CheckID"] == json!("serfHealth"))
+        .watch_async(|it| it.json()[0]["CheckID"] == json!("serfHealth"))
         .await;
     assert_eq!(alpha.get("/v1/health/services").await.json(), count(1, 1));
 }
@@ -70,12 +70,12 @@ async fn a_node_that_is_no_agent_is_written_to_through_both() {
     for (agent, id, count) in [(&alpha, "sa", 1), (&bravo, "sb", 2)] {
         assert_eq!(agent.put("/v1/catalog/register", write(id)).await.text(), "true");
         for agent in [&alpha, &bravo] {
-            agent.get("/v1/health/service/db").until_async(has_len(count)).await;
+            agent.get("/v1/health/service/db").watch_async(has_len(count)).await;
         }
     }
     assert_eq!(bravo.put("/v1/catalog/deregister", r#"{"Node":"x9"}"#).await.text(), "true");
     for agent in [&alpha, &bravo] {
-        agent.get("/v1/health/service/db").until_async(has_len(0)).await;
+        agent.get("/v1/health/service/db").watch_async(has_len(0)).await;
     }
 }
 
@@ -95,7 +95,7 @@ async fn a_catalog_write_about_another_agent_goes_there() {
     for agent in [&alpha, &bravo] {
         assert_eq!(agent.get("/v1/agent/services").await.json()["w1"]["Port"], json!(80));
         assert_eq!(agent.get("/v1/agent/checks").await.json()["c1"]["Output"], json!("so so"));
-        agent.get("/v1/health/service/web").until_async(has_len(2)).await;
+        agent.get("/v1/health/service/web").watch_async(has_len(2)).await;
     }
     let answer = alpha.put("/v1/catalog/register", write("bravo", "serfHealth")).await;
     assert_eq!(answer.status, 500);
@@ -116,7 +116,7 @@ async fn many_tags_reach_the_other_agent_too() {
     bravo.put("/v1/agent/service/register", &body).await.ok();
     alpha
         .get("/v1/health/service/web")
-        .until_async(|it| it.json()[0]["Service"]["Tags"] == json!(tags))
+        .watch_async(|it| it.json()[0]["Service"]["Tags"] == json!(tags))
         .await;
 }
 
@@ -189,7 +189,7 @@ async fn an_event_is_listed_by_those_it_is_for() {
     assert_eq!((&fired["Name"], &fired["NodeFilter"]), (&json!("deploy"), &json!("^al")));
     let fired = alpha.put("/v1/event/fire/deploy?service=web&tag=v1", "hello").await.json();
     assert_eq!((&fired["Payload"], &fired["LTime"]), (&json!("aGVsbG8="), &json!(0)));
-    let listed = bravo.get("/v1/event/list").until_async(|it| it.json() != json!([])).await.json();
+    let listed = bravo.get("/v1/event/list").watch_async(|it| it.json() != json!([])).await.json();
     assert_eq!(listed.as_array().unwrap().len(), 1);
     assert_eq!(listed[0]["ID"], fired["ID"]);
     assert!(listed[0]["LTime"].as_u64().unwrap() > 0);

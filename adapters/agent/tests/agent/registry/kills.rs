@@ -62,7 +62,7 @@ async fn nothing_confirmed_is_lost_and_no_dead_instance_is_passing_for_ever() {
         }
         let dead: Vec<String> = victims.iter().map(|victim| format!("{}/", agents[*victim].name)).collect();
         let witness = agents.iter().find(|agent| agent.is_started()).unwrap();
-        witness.get(PASSING).until(|response| {
+        witness.get(PASSING).watch(|response| {
             !instances(response).iter().any(|it| dead.iter().any(|name| it.starts_with(name)))
         });
         confirmed.append(&mut register(agents, round + ROUNDS));
@@ -72,7 +72,7 @@ async fn nothing_confirmed_is_lost_and_no_dead_instance_is_passing_for_ever() {
         }
     }
     for agent in agents {
-        agent.get(PASSING).until(|response| instances(response).is_superset(&confirmed));
+        agent.get(PASSING).watch(|response| instances(response).is_superset(&confirmed));
     }
     assert!(confirmed.len() >= AGENTS * ROUNDS * PER_ROUND, "{}", confirmed.len());
 }

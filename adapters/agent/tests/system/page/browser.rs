@@ -1,13 +1,13 @@
 //! Chromium, driven over WebDriver.
 
-use std::io::{BufRead as _, BufReader, Read as _};
+use std::io::BufReader;
 use std::net::SocketAddr;
 use std::sync::{Condvar, Mutex};
 
 use serde_json::{Value, json};
 
 use crate::support::wait::poll;
-use crate::support::{Command, Http as _, Process, own_port};
+use crate::support::{Command, Http as _, Process, Response, own_port};
 
 /// More browsers at once would starve the tests that run beside them.
 const BROWSERS_MAX: usize = 4;
@@ -39,24 +39,12 @@ pub(super) struct Browser {
     _permit: Permit,
 }
 
-/// Sends a request to the driver. The kit cannot read the response, because the driver keeps the connection open and
-/// writes no space after a header's name.
+/// Sends a request to the driver. It keeps the connection open after its response.
 fn command(driver: SocketAddr, method: &str, path: &str, body: &Value) -> Value {
     let stream = driver.request(method, path).header("Connection", "keep-alive").body(body).open();
     // The driver enforces its own timeouts, which are longer than the kit's.
     stream.set_read_timeout(None).unwrap();
-    let mut stream = BufReader::new(stream);
-    let (mut line, mut length) = (String::new(), 0);
-    while line != "\r\n" {
-        line.clear();
-        assert_ne!(stream.read_line(&mut line).unwrap(), 0, "the driver has ended");
-        if let Some(value) = line.to_lowercase().strip_prefix("content-length:") {
-            length = value.trim().parse().unwrap();
-        }
-    }
-    let mut answer = vec![0; length];
-    stream.read_exact(&mut answer).unwrap();
-    serde_json::from_slice::<Value>(&answer).unwrap()["value"].take()
+    Response::read(&mut BufReader::new(stream)).json()["value"].take()
 }
 
 impl Browser {

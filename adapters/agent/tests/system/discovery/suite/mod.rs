@@ -12,6 +12,8 @@ use tidings_client::discovery::{
 };
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::support::wait::poll_within_async;
+
 /// The longest anything is awaited.
 const TIMEOUT: Duration = Duration::from_secs(90);
 /// Of registrations that are to be forgotten soon, and not because the machine was busy.
@@ -103,11 +105,7 @@ pub(crate) async fn crash_after<T: Send + 'static>(program: impl AsyncFnOnce() -
 
 /// Waits until something is so.
 async fn until(what: &str, mut is_so: impl AsyncFnMut() -> bool) {
-    let end = Instant::now() + TIMEOUT;
-    while !is_so().await {
-        assert!(Instant::now() < end, "in vain: {what}");
-        sleep(Duration::from_millis(20)).await;
-    }
+    poll_within_async(TIMEOUT, async || is_so().await.then_some(()).ok_or_else(|| what.to_owned())).await;
 }
 
 /// Retries if a busy machine has no answer in time.
