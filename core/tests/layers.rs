@@ -293,7 +293,7 @@ fn the_store_gets_time_randomness_and_threads_from_its_environment() {
     assert_never_mentions("crates/store/src", &texts);
 }
 
-/// Plain `cargo test` must skip nothing on a machine that has only Rust.
+/// A feature's tests declare what they need with `needs!`. Only the system suites may probe for themselves.
 #[test]
 fn only_system_tests_need_other_programs() {
     assert_never_mentions("tests/agent", &["is_here(", "skipped(\""]);

@@ -231,7 +231,9 @@ mod tests {
 
     #[tokio::test]
     async fn an_ipv6_socket_talks_to_ipv4_peers_under_their_own_addresses() {
-        let Ok(bound) = Tokio::current().unwrap().bind("[::]:0".parse().unwrap()) else { return };
+        let Ok(bound) = Tokio::current().unwrap().bind("[::]:0".parse().unwrap()) else {
+            return tidings_test_support::skip::skipped("ipv6", "this machine has no IPv6");
+        };
         let counters = Arc::new(Counters::default());
         let mut udp = Udp::new(bound.datagrams, bound.local, 8, counters.clone());
         let peer = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
