@@ -122,7 +122,7 @@ fn what_scripts_leave_behind_is_reaped_and_a_mounted_file_is_written() {
     }
     let [(agent, _)] = children(alpha.process().id())[..] else { panic!("the agent is the only child") };
     poll(|| {
-        if alpha.read("ran").len() >= 3 || !children(agent).is_empty() {
+        if alpha.read("ran").len() >= 3 && children(agent).is_empty() {
             Ok(())
         } else {
             Err(format!("left: {:?}", children(agent)))
