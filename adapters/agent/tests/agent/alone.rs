@@ -34,8 +34,9 @@ fn a_lock_delay_counts_as_a_minute_at_most() {
     let first = session(json!({"LockDelay": "90s"}));
     let second = session(json!({}));
     assert_eq!(agent.put(&format!("/v1/kv/a?acquire={first}"), "").send().json(), json!(true));
+    let ended = Instant::now();
     agent.put(&format!("/v1/session/destroy/{first}"), Value::Null).send().ok();
-    let (ended, acquire) = (Instant::now(), agent.put(&format!("/v1/kv/a?acquire={second}"), ""));
+    let acquire = agent.put(&format!("/v1/kv/a?acquire={second}"), "");
     let delay = poll_within(2 * TIMEOUT, || match acquire.send().json() {
         Value::Bool(false) => Err("the lock is still delayed".to_owned()),
         _ => Ok(ended.elapsed().as_secs_f64()),
