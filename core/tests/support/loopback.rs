@@ -8,6 +8,7 @@
 //! instead, and those that need a whole IP address are skipped.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{LazyLock, Mutex};
 
 /// The process that binds this port owns the address until it exits.
@@ -37,8 +38,10 @@ pub fn has_many_ips() -> bool {
 pub fn own_ip() -> Ipv4Addr {
     assert!(has_many_ips(), "this test must declare that it needs `MANY_IPS`, or use `own_addr`");
     // Processes begin at different places, so that they seldom meet.
-    let ips = (0..1 << 22).map(|n| {
-        let [_, high, middle, low] = (std::process::id().wrapping_mul(64) + n).to_be_bytes();
+    static NEXT: AtomicU32 = AtomicU32::new(0);
+    let ips = (0..1 << 22).map(|_| {
+        let number = NEXT.fetch_add(1, Ordering::Relaxed);
+        let [_, high, middle, low] = std::process::id().wrapping_mul(64).wrapping_add(number).to_be_bytes();
         Ipv4Addr::new(127, 64 + high % 64, middle, low)
     });
     claim(ips.map(|ip| (SocketAddr::from((ip, CLAIM)), ip)))

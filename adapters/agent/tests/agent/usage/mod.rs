@@ -5,13 +5,15 @@ mod consul;
 #[cfg(target_os = "linux")]
 mod terminal;
 
+use std::sync::LazyLock;
+
 use crate::golden::agent::{MockAgent, Script};
 use crate::support::{Command, Output, own_addr, tidings};
 
 /// A command that must not need an agent. Nothing listens on the addresses that it gets.
 fn offline(line: &str) -> Command {
-    let nowhere = own_addr().to_string();
-    tidings(line).envs([("TIDINGS_HTTP_ADDR", &nowhere), ("TIDINGS_RPC_ADDR", &nowhere)])
+    static NOWHERE: LazyLock<String> = LazyLock::new(|| own_addr().to_string());
+    tidings(line).envs([("TIDINGS_HTTP_ADDR", &*NOWHERE), ("TIDINGS_RPC_ADDR", &*NOWHERE)])
 }
 
 fn command_names() -> Vec<String> {
