@@ -13,6 +13,7 @@ use tidings_sim::run::{run, run_for};
 use tidings_sim::shrink::shrink;
 
 use crate::protocol::lifecycle;
+use crate::support::sample;
 
 /// Seeds in which a bug must show.
 const SEEDS: u64 = 100;
@@ -121,7 +122,7 @@ fn every_bug_is_found_by_the_invariants_that_are_there_for_it() {
 fn every_invariant_holds_however_often_the_rare_branches_are_taken() {
     let mut script = script("dozen");
     script.config.rare = Rare::ALL.to_vec();
-    for seed in 0..40 {
+    for seed in sample(0..40) {
         if let Some(found) = run(&script, seed).violation {
             panic!("seed {seed}: {found}");
         }

@@ -5,6 +5,8 @@ use std::time::Duration;
 use tidings_core::Event;
 use tidings_sim::{Cluster, FaultKind, ForgedMessage, LinkPick, Pick, Script, run};
 
+use crate::support::sample;
+
 const fn secs(n: u64) -> Duration {
     Duration::from_secs(n)
 }
@@ -31,7 +33,7 @@ fn script(lies: &str) -> Script {
 fn a_cluster_survives_every_kind_of_lie() {
     for lie in ForgedMessage::ALL {
         let script = script(&format!(", lies = ['{}']", format!("{lie:?}").to_lowercase()));
-        for seed in 0..3 {
+        for seed in sample(0..3) {
             assert_eq!(run::run(&script, seed).violation, None, "{lie:?}, seed {seed}");
         }
     }

@@ -9,5 +9,6 @@ pub mod loopback;
 pub mod process;
 pub mod reference;
 pub mod replay;
+pub mod seeds;
 pub mod skip;
 pub mod wait;

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use tidings_core::{Command, CommandError, Event, MemberEventKind, Seeds, Status, Time};
-use tidings_sim::{Cluster, FaultKind, HostId, LinkPick, Pick, Start, address, each_seed};
+use tidings_sim::{Cluster, FaultKind, HostId, LinkPick, Pick, Start, address};
 
 use crate::protocol::{assert_never_reported, draw, ms, node, secs};
+use crate::support::each_seed;
 
 const VICTIM: HostId = 1;
 

@@ -5,11 +5,12 @@ use tidings_core::registry::check::{Check, Health};
 use tidings_core::registry::command::{Erase, Erased, RegistryCommand, Write};
 use tidings_core::registry::node::NodeInfo;
 use tidings_core::{Config, Status};
-use tidings_sim::{Cluster, RestartMode, each_seed};
+use tidings_sim::{Cluster, RestartMode};
 
 use crate::protocol::blocked_paths::{no_tcp, noise};
 use crate::protocol::registry::{agree, web, write};
 use crate::protocol::{force_leave, node, secs};
+use crate::support::each_seed;
 
 const HOSTS: usize = 6;
 const OWNER: usize = 1;

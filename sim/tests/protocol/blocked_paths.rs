@@ -5,10 +5,11 @@ use std::time::Duration;
 use tidings_core::registry::check::Health;
 use tidings_core::registry::command::RegistryCommand;
 use tidings_sim::registry::Registration;
-use tidings_sim::{Cluster, FaultKind, HostId, LinkPick, Pick, each_seed};
+use tidings_sim::{Cluster, FaultKind, HostId, LinkPick, Pick};
 
 use crate::protocol::registry::{agree, all, write};
 use crate::protocol::{draw, ms, node, random_bytes, secs};
+use crate::support::each_seed;
 
 const OWNER: HostId = 0;
 const READER: HostId = 1;

@@ -1,8 +1,9 @@
 //! Several datacenters: the scripts in `sim/scripts/datacenters` hold, have measured what they are there for, and fail
 //! with a deliberate mistake.
 
-use tidings_sim::each_seed;
 use tidings_sim::federation::{FederationScript, Figure, Figures, run};
+
+use crate::support::each_seed;
 
 fn text(name: &str) -> String {
     let path = format!("{}/../scripts/datacenters/{name}.toml", env!("CARGO_MANIFEST_DIR"));

@@ -7,10 +7,11 @@ use std::time::Duration;
 use tidings_core::registry::check::Health;
 use tidings_core::{Command, Config};
 use tidings_sim::registry::Registration;
-use tidings_sim::{Cluster, HostId, each_seed};
+use tidings_sim::{Cluster, HostId};
 
 use crate::protocol::registry::agree;
 use crate::protocol::{ms, node, secs};
+use crate::support::each_seed;
 
 /// Enough for a tree with three levels.
 const MEMBERS: usize = 24;

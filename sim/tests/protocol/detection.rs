@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use tidings_core::{Command, Decision, MemberEventKind, State, Status};
 use tidings_sim::run::run_watched;
-use tidings_sim::{Checks, Cluster, FaultKind, HostId, Pick, RestartMode, Scenario, address, each_seed};
+use tidings_sim::{Checks, Cluster, FaultKind, HostId, Pick, RestartMode, Scenario, address};
 
 use crate::protocol::fail::decisions;
 use crate::protocol::{assert_never_reported, draw, ms, node, secs, wire};
+use crate::support::each_seed;
 
 const VICTIM: HostId = 1;
 

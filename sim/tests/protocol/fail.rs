@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use tidings_core::{Config, Decision, Event, MemberEventKind, Output, ProbeResult, Status, Time};
-use tidings_sim::{Cluster, FaultKind, HostId, Latency, LinkPick, Pick, each_seed};
+use tidings_sim::{Cluster, FaultKind, HostId, Latency, LinkPick, Pick};
 
 use crate::protocol::{
     assert_never_reported, assert_reported_once, cut_datagrams, ms, node, reported_members, secs,
 };
+use crate::support::each_seed;
 
 /// What nodes decide from now on: time, node and decision.
 pub(crate) fn decisions(cluster: &mut Cluster) -> Rc<RefCell<Vec<(Time, HostId, Decision)>>> {

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use tidings_core::{Command, MemberEventKind, Status};
-use tidings_sim::{Cluster, HostId, Start, each_seed};
+use tidings_sim::{Cluster, HostId, Start};
 
 use crate::protocol::properties::set;
 use crate::protocol::{force_leave, ms, node, reported_members, secs};
+use crate::support::each_seed;
 
 const RETENTION: Duration = secs(600);
 

@@ -4,11 +4,12 @@ use tidings_core::registry::check::{Check, Health};
 use tidings_core::registry::command::{RegistryCommand, RegistryError, Write};
 use tidings_core::registry::node::NodeInfo;
 use tidings_core::{Command, CommandError};
-use tidings_sim::{Cluster, HostId, each_seed};
+use tidings_sim::{Cluster, HostId};
 
 use crate::protocol::blocked_paths::{instance, report};
 use crate::protocol::registry::{agree, all, web, write};
 use crate::protocol::{ms, node, secs};
+use crate::support::each_seed;
 
 const LIMIT: usize = 400_000;
 const LEAKER: HostId = 0;

@@ -2,9 +2,10 @@
 
 use tidings_core::testing::bugs::Bug;
 use tidings_core::{Command, CommandError, Event, Reply, Seeds, Status};
-use tidings_sim::{Checks, Cluster, FaultKind, HostId, Latency, Pick, Violation, address, each_seed};
+use tidings_sim::{Checks, Cluster, FaultKind, HostId, Latency, Pick, Violation, address};
 
 use crate::protocol::{draw, ms, node, secs};
+use crate::support::each_seed;
 
 type Scenario = fn(&mut Cluster, u64) -> Result<(), Violation>;
 

@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use tidings_core::serf::told::DeliveredEvents;
 use tidings_core::{Command, Event, EventReceipts, LamportTime, Reply};
-use tidings_sim::{Checks, Cluster, HostId, Plan, SeededRng, each_seed};
+use tidings_sim::{Checks, Cluster, HostId, Plan, SeededRng};
 
 use crate::protocol::{draw, ms, secs};
+use crate::support::each_seed;
 
 /// Members that keep order and a snapshot, as agents do.
 fn faithful(n: usize) -> Plan {

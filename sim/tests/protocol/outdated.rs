@@ -5,10 +5,11 @@ use std::time::Duration;
 use tidings_core::registry::check::Health;
 use tidings_core::{MemberEventKind, Status};
 use tidings_sim::registry::Registration;
-use tidings_sim::{Cluster, FaultKind, HostId, LinkPick, Pick, Plan, each_seed};
+use tidings_sim::{Cluster, FaultKind, HostId, LinkPick, Pick, Plan};
 
 use crate::protocol::blocked_paths::no_tcp;
 use crate::protocol::{force_leave, held, ms, reported_members, secs};
+use crate::support::each_seed;
 
 const AWAY: HostId = 1;
 const GONE: HostId = 2;

@@ -1,9 +1,10 @@
 //! What the owner of a key needs to know: whether it was declared failed, and how many members it reaches.
 
 use tidings_core::{Event, MemberEventKind};
-use tidings_sim::{Cluster, HostId, each_seed};
+use tidings_sim::{Cluster, HostId};
 
 use crate::protocol::{ms, node, reported_members, secs};
+use crate::support::each_seed;
 
 fn cluster(seed: u64) -> Cluster {
     // With and without rings and fast detection.

@@ -1,9 +1,10 @@
 //! Partitions, restarts and addresses that change hands.
 
 use tidings_core::{Command, Config, Event, MemberEventKind, State, Status};
-use tidings_sim::{Cluster, HostId, Start, address, each_seed, run, script};
+use tidings_sim::{Cluster, HostId, Start, address, run, script};
 
 use crate::protocol::{assert_never_reported, assert_reported_once, force_leave, held, ms, secs};
+use crate::support::each_seed;
 
 /// Whether all of one side hold all of the other failed.
 fn have_given_up(cluster: &Cluster, side: &[HostId], other: &[HostId]) -> bool {

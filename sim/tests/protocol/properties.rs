@@ -7,10 +7,11 @@ use tidings_core::registry::catalog::Catalog;
 use tidings_core::registry::command::{Erase, Erased, RegistryCommand, RegistryError, Write};
 use tidings_core::registry::node::NodeInfo;
 use tidings_core::{Command, CommandError, Event, Reply};
-use tidings_sim::{Cluster, FaultKind, HostId, Pick, each_seed};
+use tidings_sim::{Cluster, FaultKind, HostId, Pick};
 
 use crate::protocol::registry::cluster;
 use crate::protocol::{force_leave, ms, node, secs};
+use crate::support::each_seed;
 
 pub(super) fn set(
     cluster: &mut Cluster,

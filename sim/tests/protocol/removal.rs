@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use tidings_core::{Command, CommandError, MemberEventKind, RemovalReport, Reply, Status};
-use tidings_sim::{Cluster, HostId, address, each_seed};
+use tidings_sim::{Cluster, HostId, address};
 
 use crate::protocol::{assert_never_reported, cut_datagrams, draw, force_leave, ms, node, secs, wire};
+use crate::support::each_seed;
 
 fn removal(node: &str, prune: bool) -> Command {
     Command::Remove { node: node.into(), prune }

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use tidings_core::{Config, MemberEventKind, State, Status};
-use tidings_sim::{Cluster, Fault, FaultKind, Pick, RestartMode, Shape, Start, address, each_seed};
+use tidings_sim::{Cluster, Fault, FaultKind, Pick, RestartMode, Shape, Start, address};
 
 use crate::protocol::{assert_never_reported, draw, ms, secs};
+use crate::support::each_seed;
 
 const LASTS: Duration = secs(300);
 

@@ -6,10 +6,11 @@ use tidings_core::registry::check::{CheckSpec, Health};
 use tidings_core::registry::command::{RegistryCommand, RegistryError};
 use tidings_core::{Command, CommandError, MemberEventKind, Status};
 use tidings_sim::registry::Registration;
-use tidings_sim::{Cluster, FaultKind, HostId, LinkPick, Pick, Plan, RestartMode, each_seed};
+use tidings_sim::{Cluster, FaultKind, HostId, LinkPick, Pick, Plan, RestartMode};
 
 use crate::protocol::registry::write;
 use crate::protocol::{assert_never_reported, held, ms, reported_members, secs};
+use crate::support::each_seed;
 
 const HOST: HostId = 1;
 const CHECK: &str = "_node_unreachable";

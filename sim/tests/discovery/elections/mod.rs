@@ -17,13 +17,14 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use tidings_core::Time;
-use tidings_sim::{Cluster, Latency, Purpose, SeededRng, each_seed};
+use tidings_sim::{Cluster, Latency, Purpose, SeededRng};
 
 use self::agent::{Agent, Sessions};
 use self::contender::Contender;
 use self::faults::{FOR_EVER, Loss};
 use self::history::Shared;
 use self::relay::Relay;
+use crate::support::each_seed;
 use crate::support::roles::Role;
 
 /// The agent with the store is on host 0. Agents without one are on the next hosts, and contenders behind them.

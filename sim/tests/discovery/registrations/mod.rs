@@ -10,11 +10,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use tidings_sim::{
     Cluster, Fault, FaultKind, Latency, LinkPick, Pick, Purpose, RestartMode, SeededRng, Shape, address,
-    each_seed,
 };
 
 use self::program::Program;
 use self::store::{Records, Store};
+use crate::support::each_seed;
 use crate::support::roles::Role;
 
 /// The store is on host 0.

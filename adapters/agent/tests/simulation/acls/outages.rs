@@ -7,6 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use tidings_agent_access::sha256;
 use tidings_sim::{Purpose, SeededRng, each_seed_parallel};
+use tidings_test_support::seeds::sample;
 
 use super::{A, B, HOST, REPLICAS, ROOT, Token, assert_error, cluster, replicated_cluster};
 use crate::harness::{World, millis, secs};
@@ -261,7 +262,7 @@ fn a_reload_warns_of_an_agent_token_that_does_not_work() {
 /// The store's random runs seldom restart a client while no replica can correct its saved tokens.
 #[test]
 fn revocations_survive_a_power_loss_without_servers() {
-    each_seed_parallel(0..3, |seed| {
+    each_seed_parallel(sample(0..3), |seed| {
         let (mut world, mut rng) = (replicated_cluster(json!({})), SeededRng::of(seed, Purpose::Script, 0));
         let (mut valid, mut revoked) = (Vec::new(), Vec::new());
         for _ in 0..3 {

@@ -16,6 +16,7 @@ use std::time::Duration;
 use serde_json::json;
 use tidings_agent_runtime::util::mutex::lock;
 use tidings_sim::{Purpose, SeededRng, each_seed_parallel};
+use tidings_test_support::seeds::sample;
 
 use self::clients::{Client, Record};
 use self::faults::{Fault, repair};
@@ -251,7 +252,7 @@ fn run_seeds(seeds: std::ops::Range<u64>, voters: u8) {
 
 #[test]
 fn three_voters_survive_random_faults() {
-    run_seeds(0..4, 3);
+    run_seeds(sample(0..4), 3);
 }
 
 #[test]
