@@ -366,7 +366,8 @@ async fn apps_of_blued_agents_are_listed_until_those_depart() {
 
 #[tokio::test]
 async fn a_query_returns_the_rpc_address() {
-    let cluster = Cluster::of([rest_only("alpha"), old_agent()]).start_in_process().await;
+    let cluster =
+        Cluster::of([rest_only("alpha").arg("-rpc-addr=127.0.0.1:0"), old_agent()]).start_in_process().await;
     let params = QueryParams { name: "qr".into(), ..QueryParams::default() };
     let mut answers = cluster[1].control().node().query(params).await.unwrap();
     let first = async {

@@ -16,7 +16,7 @@ use tidings_core::{Config, Input, LamportTime, Node, Restored, Time};
 use tidings_tokio::Options;
 
 use crate::support::wait::{until, until_async};
-use crate::support::{Agent, AgentBuilder, Http as _};
+use crate::support::{Agent, AgentBuilder, Http as _, tidings};
 
 /// Written by the agent of commit da6d756. Each later release has a folder in it.
 const STORED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored");
@@ -243,7 +243,9 @@ fn an_agent_serves_the_keys_sessions_and_apps_of_915e74c() {
         "its file is no longer configured"
     );
 
-    agent.command("kv import -prefix=copy/").arg(format!("@{STORED}/915e74c/export.json")).succeeds();
+    tidings(&format!("kv import -http-addr={} -prefix=copy/", agent.http()))
+        .arg(format!("@{STORED}/915e74c/export.json"))
+        .succeeds();
     let copies = agent.get("/v1/kv/copy/?recurse").send().json();
     for (at, key) in keys.as_array().unwrap().iter().enumerate() {
         assert_eq!((&copies[at]["Flags"], &copies[at]["Value"]), (&key["Flags"], &key["Value"]));

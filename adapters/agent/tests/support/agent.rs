@@ -3,12 +3,13 @@
 use std::net::SocketAddr;
 use std::ops::{Deref, DerefMut};
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 
 use serde_json::Value;
 
 use super::builder::{CONFIG_FILE, Dir};
 use super::process::{BANNER_END, banner_value};
-use super::{AgentBuilder, Command, Http, Server, tidings};
+use super::{AgentBuilder, Command, Http, Server, own_addr, tidings};
 
 /// An agent with its working directory. It is killed when it is dropped.
 ///
@@ -73,9 +74,12 @@ impl Agent {
     /// A `tidings` command that talks to this agent, on its host and in its working directory.
     #[track_caller]
     pub(crate) fn command(&self, line: &str) -> Command {
+        // Without a listener, a command must not fall back to the default port, where a developer's agent may run.
+        static NOWHERE: LazyLock<String> = LazyLock::new(|| own_addr().to_string());
+        let http = self.find_addr("-http-addr", "HTTP addr").unwrap_or_else(|| NOWHERE.clone());
         let variables = [
             ("TIDINGS_RPC_ADDR", self.find_addr("-rpc-addr", "RPC addr")),
-            ("TIDINGS_HTTP_ADDR", self.find_addr("-http-addr", "HTTP addr")),
+            ("TIDINGS_HTTP_ADDR", Some(http)),
             ("TIDINGS_HTTP_TOKEN", self.token.clone()),
         ];
         let variables = variables.into_iter().filter_map(|(name, value)| Some((name, value?)));

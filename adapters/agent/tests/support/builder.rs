@@ -208,6 +208,8 @@ impl AgentBuilder {
 
     /// Starts the agent on the test's runtime, so that the test can reach its internals.
     pub(crate) async fn start_in_process(self) -> InProcessAgent {
+        let is_in_namespace = self.host.as_ref().is_some_and(|host| !host.prefix.is_empty());
+        assert!(self.command == tidings("agent") && !is_in_namespace, "these settings need a process");
         InProcessAgent::start(self).await
     }
 

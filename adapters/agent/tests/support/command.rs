@@ -22,7 +22,7 @@ pub(crate) fn shell(script: &str) -> Command {
 }
 
 /// A command that can be run any number of times.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 #[must_use = "a command does nothing until it is run"]
 pub(crate) struct Command {
     pub(crate) program: OsString,
@@ -152,11 +152,11 @@ impl Command {
     }
 
     /// Calls `tidings::cli::run` instead of starting a process. That is faster, but relative paths start at the
-    /// test's working directory, and the command has no stdin.
+    /// test's working directory, and the command has no stdin and no timeout.
     #[track_caller]
     pub(crate) fn run_in_process(&self) -> Output {
         let is_plain = self.program == PROGRAM && self.wrappers.is_empty() && self.stdin.is_none();
-        assert!(is_plain && !self.is_merged, "`{self}` needs its own process");
+        assert!(is_plain && !self.is_merged && self.timeout == TIMEOUT, "`{self}` needs its own process");
         let args = Vec::from_iter(self.args.iter().map(OsString::from));
         let env = |name: &str| self.env.get(OsStr::new(name)).map(|value| utf8(value));
         let (mut stdout, mut stderr) = (Vec::new(), Vec::new());

@@ -96,7 +96,9 @@ pub(crate) const USER_NAMESPACES: Need = Need::Capability("namespaces", "`unshar
 
 /// Everything that the [sandbox] uses.
 pub(crate) const SANDBOX: Need =
-    Need::Capability("namespaces", "network namespaces with nftables are not allowed", sandbox::is_allowed);
+    Need::Capability("namespaces", "network namespaces with nftables are not allowed", || {
+        sandbox::is_inside() || sandbox::is_allowed()
+    });
 
 /// The agent of an earlier release, which `.ci/long` builds.
 pub(crate) const RELEASED: Need =

@@ -23,7 +23,7 @@ impl Output {
         let output = Output {
             status,
             stdout: String::from_utf8_lossy(&stdout).into_owned(),
-            stderr: String::from_utf8_lossy(stderr).into_owned(),
+            stderr: String::from_utf8(stderr.to_vec()).expect("stderr is UTF-8"),
             stdout_bytes: stdout,
             command: shorten(command),
         };
@@ -49,13 +49,13 @@ impl Output {
     /// The exit status, stdout and stderr, for comparing all three at once.
     #[track_caller]
     pub(crate) fn parts(&self) -> (i32, &str, &str) {
-        (self.code(), &self.stdout, &self.stderr)
+        (self.code(), str::from_utf8(&self.stdout_bytes).expect("stdout is UTF-8"), &self.stderr)
     }
 
     /// Parses stdout.
     #[track_caller]
     pub(crate) fn json(&self) -> Value {
-        match serde_json::from_str(&self.stdout) {
+        match serde_json::from_slice(&self.stdout_bytes) {
             Ok(value) => value,
             Err(error) => panic!("stdout is not JSON ({error}):\n{self}"),
         }

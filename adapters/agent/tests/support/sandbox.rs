@@ -78,7 +78,9 @@ fn run_inside(command: &mut std::process::Command, test: &str) -> (bool, String)
     // Closed with this process, however that ends.
     let _alive = child.stdin.take();
     let output = child.wait_with_output().unwrap();
-    (output.status.success(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+    let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    assert!(!printed.contains("running 0 tests"), "there is no test named {test}");
+    (output.status.success(), printed)
 }
 
 /// Builds the hosts with these names.

@@ -70,7 +70,7 @@ fn python(variable: &str, script: &str) -> Command {
 /// Waits until all voters are up to date, and returns the leader.
 fn healthy_leader(agent: &Agent) -> String {
     poll(|| {
-        let output = agent.command("store status -format=json").run();
+        let output = agent.command("store status -format=json").env_remove("TIDINGS_RPC_ADDR").run();
         let status = if output.code() == 0 { output.json() } else { serde_json::Value::Null };
         status["replication"]["leader"].as_str().map(str::to_owned).ok_or_else(|| output.to_string())
     })

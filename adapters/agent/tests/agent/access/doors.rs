@@ -201,7 +201,7 @@ fn a_fault_leaves_the_rules_in_force_and_a_token_expires() {
     let mut good = config(&[("web", WEB), ("old", WEB)]);
     good["access"]["token"]["web"]["hash"] = json!([hash("web"), hash("web-next")]);
     good["access"]["token"]["old"]["expires"] = "2020-01-01T00:00:00Z".into();
-    let node = Agent::named("alpha").config(&good).start();
+    let node = Agent::named("alpha").config(&good).separate_stderr().start();
     node.wait_for("Warning: token \"old\" has expired ('config.json', line 1)", 1);
     assert_refused(&node.get("/v1/agent/members").by("old").send(), "ACL not found");
     node.wait_for("by expired token old from 127.0.0.1: refused", 1);

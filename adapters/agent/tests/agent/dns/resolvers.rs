@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use crate::support::needs::Need;
+use crate::support::wait::TIMEOUT;
 use crate::support::{Command, PROGRAM, needs};
 
 const NAMED: Need = Need::Program("named", "-v", "bind9");
@@ -43,7 +44,10 @@ fn names_are_found_behind_every_usual_name_server_and_c_library() {
     needs!(NAMED, UNBOUND, DNSMASQ, MUSL_GCC, DIG, NAMESPACES);
     let dir = tempfile::tempdir().unwrap();
     let sources = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures");
-    let script = Command::new("sh").args([&format!("{sources}/resolvers.sh"), PROGRAM, sources]).dir(&dir);
+    let script = Command::new("sh")
+        .args([&format!("{sources}/resolvers.sh"), PROGRAM, sources])
+        .dir(&dir)
+        .timeout(5 * TIMEOUT);
     let printed =
         script.under(["unshare", "--net", "--pid", "--mount", "--fork", "--kill-child"]).succeeds().stdout;
     let mut found: BTreeMap<String, Vec<&str>> = BTreeMap::new();

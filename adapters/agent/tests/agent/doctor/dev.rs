@@ -3,7 +3,7 @@
 use super::{first_finding, wait_until_healthy};
 use crate::support::access::{config, secret};
 use crate::support::wait::until;
-use crate::support::{Agent, AgentBuilder, Http as _};
+use crate::support::{Agent, AgentBuilder, Http as _, tidings};
 
 fn dev_agent(name: &str) -> AgentBuilder {
     Agent::named(name).fixed_addresses().flags("-dev -dns-addr=127.0.0.1:0")
@@ -13,8 +13,13 @@ fn dev_agent(name: &str) -> AgentBuilder {
 fn two_dev_agents_exclude_each_other_with_a_lock() {
     let first = dev_agent("laptop").start();
     let second = dev_agent("laptop-2").arg(format!("-join={}", first.gossip())).start();
-    let lock =
-        |agent: &Agent, script: &str| agent.command("lock job").arg(script).dir(first.dir()).merged().spawn();
+    let lock = |agent: &Agent, script: &str| {
+        tidings(&format!("lock -http-addr={} job", agent.http()))
+            .arg(script)
+            .dir(first.dir())
+            .merged()
+            .spawn()
+    };
     let holder = lock(&second, "touch held; until [ -e release ]; do sleep 0.05; done; rm held");
     until("the lock is held", || first.path("held").exists());
     let contender = lock(&first, "if [ -e held ]; then echo overlapped; else echo alone; fi");

@@ -61,7 +61,7 @@ fn no_protection_is_lost_in_unusual_sources() {
     let writers = r#"http_config { allow_write_http_from = ["127.0.0.0/8"] }"#;
     let socket = format!(r#"{writers} addresses {{ http = "unix:///s" }}"#);
     site.translate(&socket, "").fails_with(1).stderr_has("rejects all writes on a Unix socket");
-    site.translate(&socket, writers).succeeds();
+    site.translate(&socket, writers).succeeds().json();
 }
 
 #[test]
@@ -97,7 +97,7 @@ fn old_keys_are_renamed_within_each_source() {
     ] {
         translate(first, second).fails_with(1).stderr_has("Consul versions disagree");
     }
-    translate(r#"acl_datacenter = "dc1""#, "acl { enabled = false }").succeeds();
+    translate(r#"acl_datacenter = "dc1""#, "acl { enabled = false }").succeeds().json();
 }
 
 #[test]
@@ -120,7 +120,7 @@ fn addresses_and_seeds_follow_consul() {
     assert!(error.contains(r#"retry_join = ["exec=COMMAND"]"#) && !error.contains("SECRET"), "{error}");
     let error = site.translation("CONSUL_BIND=10.0.0.1", "-data-dir=d").fails_with(1).stderr;
     assert!(error.contains("CONSUL_BIND must contain flags, as in CONSUL_BIND=-bind="), "{error}");
-    site.translation("CONSUL_BIND=10.0.0.1", "-data-dir=d -bind=10.0.0.1").succeeds();
+    site.translation("CONSUL_BIND=10.0.0.1", "-data-dir=d -bind=10.0.0.1").succeeds().json();
 }
 
 #[test]

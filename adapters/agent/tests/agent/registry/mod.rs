@@ -269,12 +269,15 @@ fn services_are_registered_shown_and_removed_from_the_command_line() {
     }
     assert_eq!(agent.command("health -state=warning web").succeeds().text(), "");
     assert_eq!(
-        agent.command("warn w1").arg("-note=so so").succeeds().text(),
+        tidings(&format!("warn -http-addr={} w1", agent.http())).arg("-note=so so").succeeds().text(),
         "Reported warning: service:w1\n"
     );
     assert_eq!(agent.command("health web").succeeds().text(), "alpha  service:w1  warning  web  so so\n");
-    assert_eq!(agent.command("fail service:w1").succeeds().text(), "Reported critical: service:w1\n");
-    agent.command("pass nosuch").fails_with(2);
+    assert_eq!(
+        tidings(&format!("fail -http-addr={} service:w1", agent.http())).succeeds().text(),
+        "Reported critical: service:w1\n"
+    );
+    tidings(&format!("pass -http-addr={} nosuch", agent.http())).fails_with(2);
     assert_eq!(agent.command("service").arg("a/b c").run().text(), "alpha  x/y z  127.0.0.1:0  passing\n");
     assert_eq!(agent.command("nodes").succeeds().text(), "alpha  127.0.0.1  dc1  passing\n");
     assert_eq!(agent.command("health web").succeeds().text(), "alpha  service:w1  critical  web\n");

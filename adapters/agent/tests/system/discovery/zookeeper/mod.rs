@@ -102,7 +102,12 @@ async fn curators_programs_and_ours_find_each_other_and_take_turns() {
     let classes: TempDir = tempfile::tempdir().unwrap();
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/Curator.java");
     let compiler = java("javac", &["curator-x-discovery", "curator-recipes"], classes.path());
-    compiler.line("-nowarn -encoding UTF-8 -d").arg(classes.path()).arg(source).succeeds();
+    compiler
+        .line("-nowarn -encoding UTF-8 -d")
+        .arg(classes.path())
+        .arg(source)
+        .timeout(5 * TIMEOUT)
+        .succeeds();
 
     let place = Alone(Server::alone(), "/apps?layout=curator");
     suite::quiet(&place).await;
