@@ -148,9 +148,10 @@ fn print_hashes(seeds: impl Iterator<Item = u64>) {
 /// The processes run the seeds in opposite orders, so a run must not depend on what its process did before.
 #[test]
 fn two_processes_produce_the_same_hashes() {
+    let seeds = crate::support::sample(0..SEEDS);
     match std::env::var(ORDER).as_deref() {
-        Ok("ascending") => return print_hashes(0..SEEDS),
-        Ok(_) => return print_hashes((0..SEEDS).rev()),
+        Ok("ascending") => return print_hashes(seeds),
+        Ok(_) => return print_hashes(seeds.rev()),
         Err(_) => {}
     }
     let children = ["ascending", "descending"].map(|order| {
@@ -165,5 +166,5 @@ fn two_processes_produce_the_same_hashes() {
     });
     assert_eq!(first.symmetric_difference(&second).collect::<Vec<_>>(), Vec::<&String>::new());
     let hashes: BTreeSet<_> = first.iter().filter_map(|line| line.split(' ').next_back()).collect();
-    assert_eq!(hashes.len() as u64, SEEDS, "each seed has its own hash");
+    assert_eq!(hashes.len() as u64, seeds.end, "each seed has its own hash");
 }
