@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::{Arc, LazyLock};
 
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -62,6 +63,7 @@ impl Dir {
 
 impl AgentBuilder {
     pub(super) fn new(name: &str) -> AgentBuilder {
+        raise_open_file_limit();
         AgentBuilder {
             name: name.to_owned(),
             command: tidings("agent"),
@@ -259,4 +261,10 @@ fn unused_rpc_addr() -> SocketAddr {
     static HOST: LazyLock<Host> = LazyLock::new(Host::own);
     static PORT: AtomicU16 = AtomicU16::new(21_000);
     HOST.addr(PORT.fetch_add(1, Ordering::Relaxed))
+}
+
+/// Some tests open more than the 1,024 files that most shells allow by default.
+fn raise_open_file_limit() {
+    let (soft, hard) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
+    setrlimit(Resource::RLIMIT_NOFILE, soft.max(hard.min(10_240)), hard).unwrap();
 }
