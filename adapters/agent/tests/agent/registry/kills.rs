@@ -1,5 +1,5 @@
 //! Ten agents as processes: services are registered while agents are killed and started again. What was
-//! confirmed is there in the end, and a dead node is not served as passing for ever.
+//! confirmed is there in the end, and a dead node is not served as passing forever.
 
 use std::collections::BTreeSet;
 
