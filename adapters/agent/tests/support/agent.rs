@@ -3,7 +3,6 @@
 use std::net::SocketAddr;
 use std::ops::{Deref, DerefMut};
 use std::path::{Path, PathBuf};
-use std::sync::LazyLock;
 
 use serde_json::Value;
 
@@ -74,11 +73,16 @@ impl Agent {
     /// A `tidings` command that talks to this agent, on its host and in its working directory.
     #[track_caller]
     pub(crate) fn command(&self, line: &str) -> Command {
+        let rpc = self.find_addr("-rpc-addr", "RPC addr");
         // Without a listener, a command must not fall back to the default port, where a developer's agent may run.
-        static NOWHERE: LazyLock<String> = LazyLock::new(|| own_addr().to_string());
-        let http = self.find_addr("-http-addr", "HTTP addr").unwrap_or_else(|| NOWHERE.clone());
+        // It gets a closed port on the RPC address's host, because it warns if the two hosts differ.
+        let closed_port = || {
+            let rpc = rpc.as_ref().and_then(|rpc| rpc.parse::<SocketAddr>().ok());
+            SocketAddr::new(rpc.unwrap_or_else(own_addr).ip(), 1).to_string()
+        };
+        let http = self.find_addr("-http-addr", "HTTP addr").unwrap_or_else(closed_port);
         let variables = [
-            ("TIDINGS_RPC_ADDR", self.find_addr("-rpc-addr", "RPC addr")),
+            ("TIDINGS_RPC_ADDR", rpc),
             ("TIDINGS_HTTP_ADDR", Some(http)),
             ("TIDINGS_HTTP_TOKEN", self.token.clone()),
         ];
