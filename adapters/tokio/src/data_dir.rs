@@ -12,7 +12,9 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::completion::Completion;
 use crate::error::SpawnError;
-use crate::files::{Disk, FileError, KeyringFile, LoadError, RegistrationLog, Report, SnapshotFile, Writer};
+use crate::files::{
+    self, Disk, FileError, KeyringFile, LoadError, RegistrationLog, Report, SnapshotFile, Writer,
+};
 use crate::options::Options;
 use crate::os::{self, Lock};
 use crate::persist::PersistRequest;
@@ -130,7 +132,7 @@ pub(crate) fn former_members(name: &str, restored: &Restored) -> Seeds {
 
 /// An agent locks the same file.
 fn lock(dir: &Path) -> io::Result<Lock> {
-    os::create_private_dir(dir).and_then(|()| os::lock(&dir.join("lock"))).map_err(|error| {
+    files::create_private_dir(dir).and_then(|()| os::lock(&dir.join("lock"))).map_err(|error| {
         match error.kind() {
             io::ErrorKind::WouldBlock => io::Error::new(
                 io::ErrorKind::ResourceBusy,

@@ -49,6 +49,29 @@ pub fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
     fs::rename(&temporary, path)
 }
 
+/// Like [`fs::create_dir_all`], but the new directories survive a power loss.
+///
+/// # Errors
+/// The OS error.
+pub fn create_dir(path: &Path) -> io::Result<()> {
+    create_and_sync(path, |path| fs::create_dir_all(path))
+}
+
+/// Like [`create_dir`], but only the owner can access the new directories.
+///
+/// # Errors
+/// The OS error.
+pub fn create_private_dir(path: &Path) -> io::Result<()> {
+    create_and_sync(path, os::create_private_dir)
+}
+
+/// Syncing a file does not make the names of the directories above it durable. Each name is stored in the parent.
+fn create_and_sync(path: &Path, create: fn(&Path) -> io::Result<()>) -> io::Result<()> {
+    let missing = Vec::from_iter(path.ancestors().take_while(|dir| !dir.exists()));
+    create(path)?;
+    missing.into_iter().try_for_each(sync_directory)
+}
+
 /// Syncs the directory that contains `path`, if its file system can do that.
 ///
 /// # Errors
@@ -56,7 +79,8 @@ pub fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
 pub fn sync_directory(path: &Path) -> io::Result<()> {
     use io::ErrorKind::{InvalidInput, PermissionDenied, Unsupported};
 
-    let Some(dir) = path.parent().filter(|dir| !dir.as_os_str().is_empty()) else { return Ok(()) };
+    let Some(dir) = path.parent() else { return Ok(()) };
+    let dir = if dir.as_os_str().is_empty() { Path::new(".") } else { dir };
     match File::open(dir).and_then(|dir| dir.sync_all()) {
         Err(error) if matches!(error.kind(), InvalidInput | PermissionDenied | Unsupported) => Ok(()),
         result => result,

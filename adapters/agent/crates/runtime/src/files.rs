@@ -7,7 +7,7 @@ use std::time::Duration;
 use std::{fs, io};
 
 use nix::unistd::{AccessFlags, access};
-pub use tidings_tokio::files::{AppendError, AppendFile};
+pub use tidings_tokio::files::{AppendError, AppendFile, create_dir};
 use tidings_tokio::files::{Disk, temporary, write_in_place};
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
@@ -71,6 +71,11 @@ pub fn replace_now(path: &Path, content: &[u8]) -> Result<(), FileError> {
 /// Copies a damaged file to `<path>.damaged`, and returns that path.
 pub fn set_aside(path: &Path) -> Result<PathBuf, FileError> {
     DISK.set_aside(path).map_err(convert)
+}
+
+/// Creates a directory and any missing parents, for their owner only. They survive a power loss.
+pub fn create_private_dir(path: &Path) -> Result<(), FileError> {
+    tidings_tokio::files::create_private_dir(path).map_err(|error| FileError::new("mkdir", path, error))
 }
 
 /// Syncs the directory that contains `path`.

@@ -11,7 +11,7 @@ use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
 use tidings_agent_access::sha256;
 use tidings_agent_command::terminal::Failure;
-use tidings_agent_runtime::files::{parent, sync_directory};
+use tidings_agent_runtime::files::{create_dir, parent, sync_directory};
 use tidings_agent_runtime::util::errors::FileError;
 use tidings_agent_runtime::util::text::{self, hex};
 
@@ -44,7 +44,7 @@ impl Access {
     pub(crate) fn make_dir(self, path: &Path) -> Result<(), Failure> {
         let searchable = Access { mode: self.mode | (self.mode & 0o444) >> 2, ..self };
         let make = || {
-            fs::create_dir_all(parent(path))?;
+            create_dir(parent(path))?;
             DirBuilder::new().recursive(true).mode(0o700).create(path)?;
             searchable.apply(&File::open(path)?)
         };

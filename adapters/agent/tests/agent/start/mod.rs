@@ -5,6 +5,8 @@ mod cluster_name;
 mod host;
 mod ipv6;
 mod mdns;
+#[cfg(target_os = "linux")]
+mod new_directories;
 mod secrets;
 mod seeds;
 mod templates;

@@ -1,8 +1,7 @@
 //! The files that Consul mode adds to the data directory.
 
-use std::fs::{self, DirBuilder};
+use std::fs;
 use std::io::ErrorKind;
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
 use base64::Engine as _;
@@ -52,8 +51,7 @@ impl ConsulMode {
         // An invalid key is reported later. Saving it would keep a corrected one from taking effect.
         let seeds = first_keys.first().is_some_and(keys::has_key_size) && !dir.join(KEYRING).exists();
         if !path.exists() || seeds && !Marker::is_from_0_4(dir) {
-            let created = DirBuilder::new().recursive(true).mode(0o700).create(dir);
-            created.map_err(|error| FileError::new("mkdir", dir, error))?;
+            files::create_private_dir(dir)?;
             let marker = Marker {
                 version: Marker::VERSION,
                 seeded_keys: self.seed_keys.iter().map(fingerprint).collect(),

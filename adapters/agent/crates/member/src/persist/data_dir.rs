@@ -1,8 +1,8 @@
 //! The data directory: its lock, the node's ID, and the store's files.
 
-use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::fs::{self, File, OpenOptions};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -48,11 +48,7 @@ impl DataDir {
     /// # Errors
     /// It is inaccessible, or another agent has locked it.
     pub fn open(path: &Path) -> Result<DataDir, DataError> {
-        DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(path)
-            .map_err(|error| FileError::new("mkdir", path, error))?;
+        files::create_private_dir(path)?;
         let lock_path = path.join(LOCK);
         let lock = OpenOptions::new().write(true).create(true).truncate(false).mode(0o600).open(&lock_path);
         let lock = lock.map_err(|error| FileError::new("open", &lock_path, error))?;

@@ -96,7 +96,7 @@ pub fn restore(dir: &Path, backup: Backup, source: Option<&str>) -> Result<Resto
         files::sync_directory(&target);
     }
     undo.files.clear();
-    undo.dirs.drain(..).for_each(|dir| files::sync_directory(&dir));
+    undo.dirs.clear();
     Ok(Restored { report, datacenter, damage })
 }
 

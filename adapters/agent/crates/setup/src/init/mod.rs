@@ -11,6 +11,7 @@ use clap::Parser;
 use tidings_agent_command::flags::Switch as _;
 use tidings_agent_command::terminal::{Context as _, Failure, Terminal};
 use tidings_agent_config::{DEFAULT_DATACENTER, read_intact_keyring};
+use tidings_agent_runtime::files::create_dir;
 
 use self::cluster::{CERTIFICATE_DAYS, Cluster, Stage, days_left};
 use self::outputs::CLUSTER_FILE;
@@ -99,7 +100,7 @@ fn create(flags: &Flags, name: &str, terminal: &mut Terminal<'_>) -> Result<(), 
         return Err(error("-datacenter must be a DNS label: up to 63 letters, digits, '-' and '_'"));
     }
     let (cluster, dir) = (Cluster::new(datacenter, &addresses(&flags.servers)?)?, files::absolute(name)?);
-    fs::create_dir_all(&dir).map_err(files::failed("mkdir", &dir))?;
+    create_dir(&dir).map_err(files::failed("mkdir", &dir))?;
     let (_lock, file) = (files::lock(&dir)?, dir.join(CLUSTER_FILE));
     if file.exists() {
         return Err(error(format_args!(
