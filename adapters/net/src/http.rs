@@ -251,8 +251,7 @@ impl Client {
         time_limit: Duration,
     ) -> BoxFuture<'a, Result<(Sender, Response<Incoming>), HttpError>> {
         Box::pin(async move {
-            let host = if self.socket().is_some() { "localhost" } else { &self.0.addr };
-            let mut request = Request::builder().method(method).uri(path).header("host", host);
+            let mut request = Request::builder().method(method).uri(path).header("host", self.host_header());
             if let Some(headers) = request.headers_mut() {
                 headers.extend(self.0.headers.clone());
             }
@@ -301,6 +300,15 @@ impl Client {
             }
         }
         Ok(Reply { status: head.status, headers: head.headers, body })
+    }
+
+    /// Omits the scheme's default port, as browsers and curl do, because proxies compare the header as text.
+    fn host_header(&self) -> &str {
+        if self.socket().is_some() {
+            return "localhost";
+        }
+        let default_port = if self.is_secure() { ":443" } else { ":80" };
+        self.0.addr.strip_suffix(default_port).unwrap_or(&self.0.addr)
     }
 
     fn socket(&self) -> Option<&str> {
@@ -381,6 +389,20 @@ mod tests {
 
     async fn connection_used(client: &Client) -> Bytes {
         client.send(Method::GET, "/", "", Duration::from_secs(60)).await.unwrap().body
+    }
+
+    #[test]
+    fn the_host_header_omits_only_the_default_port() {
+        for (addr, plain, secure) in [
+            ("example.com:80", "example.com", "example.com:80"),
+            ("example.com:443", "example.com:443", "example.com"),
+            ("example.com:8080", "example.com:8080", "example.com:8080"),
+            ("[::1]:443", "[::1]:443", "[::1]"),
+            ("[::80]:8443", "[::80]:8443", "[::80]:8443"),
+        ] {
+            assert_eq!(Client::new(addr, None, 0).host_header(), plain);
+            assert_eq!(Client::new(addr, Some(Security::default()), 0).host_header(), secure);
+        }
     }
 
     /// Firewalls and load balancers commonly forget a connection after an idle minute.

@@ -4,6 +4,7 @@ mod clients;
 mod cluster;
 mod connections;
 mod dead_owner;
+mod host_header;
 mod limits;
 mod parameters;
 mod rest;
