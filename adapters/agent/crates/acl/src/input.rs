@@ -117,6 +117,7 @@ fn auth_method(it: &mut Fields) -> Result<AuthMethod, DecodeError> {
         description: it.text(&["Description"])?,
         max_token_ttl: if nanos == 0 { String::new() } else { duration::format(Duration::from_nanos(nanos)) },
         token_locality: it.text(&["TokenLocality"])?,
+        token_name_format: it.text(&["TokenNameFormat"])?,
         config: it.object(&["Config"])?.map(Fields::into_map),
         ..AuthMethod::default()
     })

@@ -190,6 +190,9 @@ pub struct AuthMethod {
     pub max_token_ttl: String,
     #[serde(skip_serializing_if = "String::is_empty")]
     pub token_locality: String,
+    /// Has no effect, because tokens have no names. It is kept for tools that compare it with what they wrote.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub token_name_format: String,
     /// Kept as it was sent, because Terraform compares it. A list omits it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub config: Option<Map<String, Value>>,

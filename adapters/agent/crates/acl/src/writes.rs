@@ -247,7 +247,13 @@ impl Call<'_> {
             None => method.metadata.issuer = new_id()?,
         }
         validate::auth_method(&method)?;
-        self.save(draft, method).await
+        let warning = (!method.token_name_format.is_empty()).then(|| {
+            format!(
+                "TokenNameFormat of auth method {:?} has no effect, because tokens have no names",
+                method.name
+            )
+        });
+        Ok(self.save(draft, method).await?.warned(&self.agent.log, Vec::from_iter(warning)))
     }
 
     /// Tries a new source of keys, outside the write lock. Other changes must be possible while the issuer is down.

@@ -73,6 +73,40 @@ fn only_a_valid_jwt_logs_in() {
 }
 
 #[test]
+fn a_null_claim_counts_as_missing() {
+    let mut world = cluster(json!({}));
+    let (key, header) = (create_method(&mut world, ""), json!({"alg": "EdDSA", "kid": null, "other": null}));
+    let reply = login(&mut world, &key, header.clone(), json!({"nbf": null, "jti": null}));
+    assert_eq!(reply.status, 200, "{}", reply.text());
+    for (claims, text) in [
+        // Without `exp`, a JWT expires shortly after `iat`. Without `iat`, it is valid only shortly before `exp`.
+        (json!({"exp": null}), "expired"),
+        (json!({"iat": null}), "not valid yet"),
+        (json!({"exp": null, "iat": null, "nbf": null}), "none of the claims"),
+        (json!({"iss": null}), "BoundIssuer"),
+    ] {
+        assert_error(&login(&mut world, &key, header.clone(), claims), 500, text);
+    }
+}
+
+#[test]
+fn a_token_name_format_is_stored_with_a_warning() {
+    let mut world = cluster(json!({}));
+    create_method(&mut world, "");
+    let mut method = world.acl("GET", "auth-method/ci", &Value::Null).json();
+    for (format, is_set) in
+        [(json!("ci-${auth_method_name}"), true), (json!(""), false), (Value::Null, false)]
+    {
+        method["TokenNameFormat"] = format.clone();
+        let reply = world.acl("PUT", "auth-method/ci", &method);
+        assert_eq!(reply.status, 200, "{}", reply.text());
+        assert_eq!(reply.headers.contains_key("x-tidings-warning"), is_set);
+        let stored = world.acl("GET", "auth-method/ci", &Value::Null).json();
+        assert_eq!(stored.get("TokenNameFormat"), is_set.then_some(&format));
+    }
+}
+
+#[test]
 fn tokens_end_with_a_logout_their_method_or_their_ttl() {
     let mut world = cluster(json!({}));
     let key = create_method(&mut world, "");

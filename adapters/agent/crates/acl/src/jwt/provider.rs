@@ -51,6 +51,11 @@ pub(super) fn fits(algorithm: Algorithm, key: &DecodingKey) -> bool {
         }
 }
 
+/// Some issuers add a sign byte to the numbers of an RSA key, or pad them to a fixed width. `ring` rejects both.
+fn without_leading_zeros(number: &[u8]) -> &[u8] {
+    &number[number.iter().take_while(|byte| **byte == 0).count()..]
+}
+
 struct Verifier(Algorithm, DecodingKey);
 
 impl JwtVerifier for Verifier {
@@ -64,8 +69,7 @@ impl signature::Verifier<Vec<u8>> for Verifier {
         let verified = match self.1.kind() {
             _ if self.1.family() != self.0.family() => None,
             DecodingKeyKind::RsaModulusExponent { n, e } => {
-                // Some issuers encode the modulus with a sign byte.
-                let key = RsaPublicKeyComponents { n: n.strip_prefix(&[0]).unwrap_or(n), e };
+                let key = RsaPublicKeyComponents { n: without_leading_zeros(n), e: without_leading_zeros(e) };
                 rsa(self.0).and_then(|it| key.verify(it, message, signature).ok())
             }
             _ => implementation(self.0).and_then(|it| {

@@ -90,7 +90,8 @@ impl<'a> Jwt<'a> {
 
 fn check_times(claims: &Value, config: &Config) -> Result<(), JwtError> {
     let time = |name: &str| {
-        claims.get(name).map(|it| it.as_f64().ok_or_else(|| JwtError::Type(name.to_owned()))).transpose()
+        let claim = claims.get(name).filter(|it| !it.is_null());
+        claim.map(|it| it.as_f64().ok_or_else(|| JwtError::Type(name.to_owned()))).transpose()
     };
     let start = time("iat")?.into_iter().chain(time("nbf")?).reduce(f64::max);
     let end = time("exp")?.or(start.map(|it| it + config.expiration_leeway)).ok_or(JwtError::Timeless)?;

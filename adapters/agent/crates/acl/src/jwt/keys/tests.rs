@@ -7,7 +7,7 @@ use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpListener;
 
 use super::*;
-use crate::jwt::Config;
+use crate::jwt::{Config, parse_jwks};
 
 const DOWN: &str = "503 Down\r\n\r\n";
 
@@ -76,5 +76,36 @@ async fn only_a_few_redirects_are_followed() {
         let mut responses = vec![format!("302 Found\r\nLocation: {location}\r\n\r\n"); count];
         responses.push(published("Server: test"));
         assert_eq!(issuer(responses).await.check_jwks().await.is_ok(), expected, "{location} {count}");
+    }
+}
+
+#[test]
+fn the_numbers_of_an_rsa_key_may_have_leading_zeros() {
+    const MODULUS: &str = "\
+        3FVpYcwmTHqwuwf6rbCh6IWxD5ze2RQ7Yqj_onG4kQv9B8DszKSj2UfDKjp3Z5JDXq_tYWZQ4ZK_OwFVu4XFb_q0vtHYc6Nvsr3A\
+        ec3rfyVJd34euhMkkTiC1P9rpo5jfxaT2ifCpZlDbrVwXzThctCZmxFfOf0VXoYzvHcNlIqE-O2cKUbhDN29Ani7A8KqtMII2HEY\
+        v_swFPvBfA9SespZaxWBwui8JDWHrX_Hd84erzsiQbVkvbdspJ3TaLXYNIsiDzzPz1VWgVA6q7bS8yBwRgtz-TjDm_vcISHS3gyC\
+        llStY9DCytKq0Ozh-quo6TbrWawdzMN8QUb2PKvmRw";
+    const JWT: &str = "\
+        eyJhbGciOiJSUzI1NiJ9.eyJpYXQiOjEsImV4cCI6MWUxMX0.bbtG8C9Rv5TDDb8dbA2RYwGtNwTp0DzhaeFwVy_ju3s6gZzy5Vn\
+        ALPReW9Q7MjjclGHsIJFQw1hhPEcrrvr94TNwB58PTy1xi0WXcWt2KS4WJxt_X5bz0cURN26ehLx0EXiNFY6CgNaL7soVK5p8Q4D\
+        cLNNfx5wBP8E3Rn6hcQXJApx8QWr1jX7IOqz4MdfEbiIpMoAkknUt_9lXg5ZaYlni1GgkXR0KKdwaMfe3wvBRx8KqIcfyvReNbRK\
+        b6yfaHYkR0Z9F8eB4zUlhScyJ4hpjN-NtbKjvNhmWZYgrff1pdWTnvQIQxw2YcQA_dR6m0lqd2pQLuUbijkCXE7taJg";
+    let modulus = URL_SAFE_NO_PAD.decode(MODULUS).unwrap();
+    let config = Config::parse(json!({"JWKSURL": "http://localhost/"}).as_object().unwrap().clone()).unwrap();
+    for (zeros, exponent, expected) in [
+        (0, &[1, 0, 1][..], true),
+        (1, &[1, 0, 1], true),
+        (2, &[1, 0, 1], true),
+        (0, &[0, 1, 0, 1], true),
+        (0, &[0, 0, 0, 0, 0, 1, 0, 1], true),
+        (0, &[0, 0, 3], false),
+        (0, &[0], false),
+    ] {
+        let n = URL_SAFE_NO_PAD.encode([vec![0; zeros], modulus.clone()].concat());
+        let jwk =
+            json!({"kty": "RSA", "n": n, "e": URL_SAFE_NO_PAD.encode(exponent), "kid": null, "use": null});
+        let keys = parse_jwks(json!({"keys": [jwk]}).to_string().as_bytes()).unwrap();
+        assert_eq!(Jwt::parse(JWT, &config).unwrap().verify(&keys).is_ok(), expected, "{zeros} {exponent:?}");
     }
 }
