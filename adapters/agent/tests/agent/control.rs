@@ -93,6 +93,17 @@ async fn what_rpc_can_is_served_as_json() {
 }
 
 #[tokio::test]
+async fn a_null_field_counts_as_missing() {
+    let alpha = Agent::named("alpha").start_in_process().await;
+    let tags = json!({"tags": {"role": "web"}, "delete_tags": null, "other": null});
+    alpha.post("/v1/control/tags", tags).await.ok();
+    // This may be an attempt to delete the tag, which must not appear to succeed.
+    alpha.post("/v1/control/tags", json!({"tags": {"role": null}})).await.has_status(400);
+    let members = alpha.post("/v1/control/members", json!({"name": null, "tags": null})).await.json();
+    assert_eq!(members["members"][0]["tags"]["role"], "web");
+}
+
+#[tokio::test]
 async fn forbidden_and_malformed_queries_get_errors() {
     let alpha = Agent::named("alpha").start_in_process().await;
     assert_eq!(

@@ -324,11 +324,11 @@ impl Fields {
         Fields { left: map, known: Vec::new() }
     }
 
-    /// Fails if a field remains, other than the `ignored` ones of newer API versions.
+    /// Fails if a field remains, other than the `ignored` ones of newer API versions and those that are `null`.
     pub fn done(self, ignored: &[&str]) -> Result<(), DecodeError> {
         let known = |key: &String| ignored.iter().any(|name| name.eq_ignore_ascii_case(key));
-        match self.left.keys().find(|key| !known(key)) {
-            Some(key) => Err(DecodeError::Unknown { field: key.clone(), known: self.known }),
+        match self.left.iter().find(|(key, value)| !value.is_null() && !known(key)) {
+            Some((key, _)) => Err(DecodeError::Unknown { field: key.clone(), known: self.known }),
             None => Ok(()),
         }
     }

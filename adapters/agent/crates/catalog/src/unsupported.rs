@@ -78,7 +78,10 @@ pub(super) fn mesh(fields: &mut Fields, kind: &str) -> Vec<Unsupported> {
     };
     let connect = fields.remove(&["Connect"]).filter(|value| !is_empty(value) || has_sidecar(value));
     let connect = connect.map(|_| Unsupported::Field { field: "Connect", reason: NO_MESH });
-    [kind, connect, if_set(fields, &["Proxy"], NO_MESH)].into_iter().flatten().collect()
+    [kind, connect, if_set(fields, &["Proxy"], NO_MESH), if_set(fields, &["AI"], NO_MESH)]
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
 /// Even an empty `SidecarService` asks for a sidecar, with the default settings.

@@ -102,6 +102,9 @@ fn table() -> Vec<(&'static [Place], &'static str, Value, Value)> {
             json!([null, {}, {"Native": false, "SidecarService": null}]),
             json!([{"Native": true}, {"SidecarService": {}}, [{"sidecar_service": [{}]}]]),
         ),
+        (SERVICES, "AI", json!([null, {}, {"Role": ""}]), json!([{"Role": "mcp-server"}])),
+        (SCOPED, "FromANewerVersion", json!([null]), json!([])),
+        (&[AgentService, AgentCheck], "FromANewerVersion", json!([]), json!(["x", false])),
         (SERVICES, "SocketPath", json!([""]), json!(["/run/s"])),
         (
             SERVICES,

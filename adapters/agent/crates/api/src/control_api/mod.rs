@@ -30,6 +30,7 @@ use std::pin::Pin;
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use tidings_agent_access::Need::{self, InHandler, Read, Sees, Write};
 use tidings_agent_access::Resource::{self, Agent, Keyring, Node, Service};
 use tidings_agent_access::Scope;
@@ -173,8 +174,17 @@ impl Operation {
     }
 }
 
+/// A field that is `null` counts as missing. Go encodes an unset list or map that way.
 fn request<Request: DeserializeOwned>(body: &[u8]) -> Result<Request, OperationError> {
-    serde_json::from_slice(if body.is_empty() { b"{}" } else { body }).map_err(OperationError::Request)
+    let body = if body.is_empty() { b"{}" } else { body };
+    let request = serde_json::from_slice(body).or_else(|error| match serde_json::from_slice(body) {
+        Ok(Value::Object(mut fields)) if fields.values().any(Value::is_null) => {
+            fields.retain(|_, value| !value.is_null());
+            serde_json::from_value(Value::Object(fields))
+        }
+        _ => Err(error),
+    });
+    request.map_err(OperationError::Request)
 }
 
 async fn answer<Request, Answer, Running>(
