@@ -92,6 +92,12 @@ fn what_cannot_be_honored_stops_the_start() {
         (&format!("{agent_tls} encrypt_verify_incoming = false"), accept, "Set a gossip key"),
         (&format!(r#"{https} verify_incoming_https = true ca_path = "d""#), "", "one PEM file"),
         (&format!(r#"{https} tls_min_version = "tls13""#), "", "'tls_min_version'"),
+        (
+            &format!(r#"{https} tls {{ defaults {{ tls_ecdh_curves = "P-384" }} }}"#),
+            "",
+            "setting 'tls.defaults.tls_ecdh_curves'",
+        ),
+        ("audit { rpc_enabled = true }", "", "no audit sinks"),
         (r#"acl { enabled = true } primary_datacenter = "other""#, "", "not replicated"),
         (r#"acl_datacenter = "other" acl_master_token = "SECRET""#, "", "not replicated"),
         (r#"acl_token = "SECRET" acl_down_policy = "allow""#, "", "'acl.down_policy'"),

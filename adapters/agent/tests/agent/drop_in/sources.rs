@@ -136,6 +136,13 @@ fn harmless_input_is_accepted_with_a_warning() {
         (r#"{"log_level": "WARNING"}"#, "is read as \"warn\""),
         (r#"{"check_output_max_size": 1000000}"#, "lowered to its limit"),
         (r#"{"default_intention_policy": "deny", "http_config": {"idle_timeout": "1s"}}"#, "no effect"),
+        (r#"{"feature_gates": {"bootstrap": {"consul-ai": true}}}"#, "no effect"),
+        (
+            r#"{"limits": {"grpc_max_conns_per_client": 9, "http_max_request_body_size": 1048576}}"#,
+            "no effect",
+        ),
+        (r#"{"token_dirs": "/run/secrets", "audit": {"rpc_enabled": false}}"#, "no effect"),
+        (r#"{"service": {"name": "a", "ai": {"role": "mcp-server"}}}"#, "AI is ignored"),
         (
             r#"{"disable_kv_key_validation": true, "federation_state_anti_entropy_sync_interval": "1s"}"#,
             "no effect",

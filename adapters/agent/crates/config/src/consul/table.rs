@@ -121,13 +121,18 @@ const ROWS: &[(&str, Type, Effect)] = &[
     ("enable_agent_tls_for_checks", Bool, Unsafe("health checks cannot use the agent's certificate or CA")),
     ("auto_config.enabled auto_config.authorization.enabled", Bool,
         Unsafe("agents cannot fetch gossip keys, certificates or tokens from servers")),
-    ("audit.enabled", Bool, Unsafe("Tidings has no audit sinks, and records requests in its ordinary log")),
+    ("audit.enabled audit.rpc_enabled", Bool,
+        Unsafe("Tidings has no audit sinks, and records requests in its ordinary log")),
+    ("tls.https.tls_ecdh_curves tls.defaults.tls_ecdh_curves", Any,
+        Unsafe("the curves for the TLS key exchange cannot be configured")),
     ("segment=segment segments partition", Any, Unsafe("Tidings has no network segments or admin partitions")),
 
     ("raft_protocol=raft-protocol raft_* autopilot performance protocol=protocol server_rejoin_age_max", Any, NO_RAFT),
     ("connect config_entries default_intention_policy federation_state_anti_entropy_sync_interval \
       enable_central_service_config peering xds ports.grpc=grpc-port \
-      ports.grpc_tls=grpc-tls-port ports.proxy_* ports.sidecar_* ports.expose_* addresses.grpc* tls.grpc", Any, NO_MESH),
+      ports.grpc_tls=grpc-tls-port ports.proxy_* ports.sidecar_* ports.expose_* addresses.grpc* tls.grpc \
+      limits.grpc_max_conns_per_client token_dirs", Any, NO_MESH),
+    ("limits.http_max_request_body_size", Any, Unused("the limit is always 512 KiB, which is Consul's default")),
     ("primary_datacenter primary_gateways=primary-gateway primary_gateways_interval", Any,
         Unused("there is no primary datacenter. To connect datacenters, set `wan_bind` on their gateways")),
     ("acl.tokens.agent acl.tokens.replication acl.tokens.config_file_service_registration \
@@ -143,7 +148,7 @@ const ROWS: &[(&str, Type, Effect)] = &[
       advertise_addr_wan_ipv* tagged_addresses locality disable_update_check disable_anonymous_signature \
       disable_remote_exec disable_http_unprintable_char_filter enable_debug cache rpc use_streaming_backend \
       discovery_max_stale check_update_interval default_query_time=default-query-time max_query_time=max-query-time \
-      session_ttl_min license_path reporting cloud experiments snapshot_agent ui_dir=ui-dir \
+      session_ttl_min license_path reporting cloud experiments feature_gates snapshot_agent ui_dir=ui-dir \
       ui_content_path=ui-content-path ui_config.* telemetry.* limits.rpc_* limits.https_handshake_timeout \
       limits.kv_max_value_size limits.txn_max_req_len limits.request_limits http_config.use_cache \
       http_config.max_header_bytes dns_config.recursor_strategy dns_config.prefer_namespace dns_config.allow_stale \
