@@ -179,7 +179,7 @@ async fn create(
     progress: Progress,
     store: Store,
 ) -> io::Result<()> {
-    let body = offload(host, move || snapshot::encode_body(&progress, store.to_commit(Time::ZERO))).await?;
+    let body = offload(host, move || snapshot::encode_body(&progress, &store, Time::ZERO)).await?;
     host.replace(File::Peers, vec![Notes::default().encode(identity.replica).into()]).await?;
     host.replace(File::Log, vec![journal.encode(identity.replica).into()]).await?;
     host.replace(File::Store, vec![snapshot::encode_head(identity).into(), body.into()]).await

@@ -38,7 +38,7 @@ pub fn fuzz_files(bytes: &[u8]) {
             assert_eq!((again.journal, again.damage), (read.journal, None));
         }
         if let Ok(read) = snapshot::read(&store, Time::ZERO) {
-            let body = snapshot::encode_body(&read.progress, read.store.to_commit(Time::ZERO));
+            let body = snapshot::encode_body(&read.progress, &read.store, Time::ZERO);
             let again = snapshot::read(&[snapshot::encode_head(&read.identity), body].concat(), Time::ZERO);
             assert_eq!(again.expect("it was just written").progress, read.progress);
         }

@@ -117,7 +117,8 @@ impl Survivor {
         sessions.iter().for_each(|id| drop(store.destroy_session(Time::ZERO, *id)));
         let (mut file, index) = (Vec::new(), store.index());
         store::log::start(&mut file, &Commit { index, changes: Vec::new() });
-        store::log::append_dump(&mut file, store.to_commit(Time::ZERO));
+        store::log::dump_commits(&store, Time::ZERO)
+            .for_each(|commit| store::log::append(&mut file, &commit));
         Recovered { file, index, ended_sessions: sessions.len() }
     }
 }

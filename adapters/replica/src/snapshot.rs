@@ -15,7 +15,7 @@
 use std::ops::RangeInclusive;
 
 use tidings_core::log::{self, Entry};
-use tidings_core::store::{self, Commit, Store};
+use tidings_core::store::{self, Store};
 use tidings_core::{Malformed, Time};
 
 use crate::codec::{
@@ -90,10 +90,11 @@ pub(crate) fn encode_head(Identity { store, replica, node }: &Identity) -> Vec<u
     out
 }
 
-/// The rest of the file. `dump` comes from [`Store::to_commit`].
-pub(crate) fn encode_body(progress: &Progress, dump: Commit) -> Vec<u8> {
-    let (mut out, Progress { meta, epoch, sequence, skipped, timeline, voters_since }) =
-        (Vec::new(), progress);
+/// The rest of the file.
+pub(crate) fn encode_body(progress: &Progress, store: &Store, now: Time) -> Vec<u8> {
+    let Progress { meta, epoch, sequence, skipped, timeline, voters_since } = progress;
+    // A buffer that grows is in memory twice while it is copied.
+    let mut out = Vec::with_capacity(store.size() as usize + store.size() as usize / 8);
     put(&mut out, POSITION, |w| {
         write_log_id(w.array(6), meta.last_log_id.as_ref());
         write_log_id(w, meta.last_membership.log_id().as_ref());
@@ -107,7 +108,7 @@ pub(crate) fn encode_body(progress: &Progress, dump: Commit) -> Vec<u8> {
             write_log_id(w, voters_since.as_ref());
         });
     }
-    store::log::append_dump(&mut out, dump);
+    store::log::dump_commits(store, now).for_each(|commit| store::log::append(&mut out, &commit));
     log::append(&mut out, END).expect("it is short");
     out
 }
@@ -165,9 +166,8 @@ pub(crate) fn read(file: &[u8], now: Time) -> Result<Snapshot, Malformed> {
             decode(extension, |r| Ok((Timeline::read(r)?, read_log_id(r)?)))?;
     }
     progress.meta.last_log_id.inspect(|id| progress.timeline.record(id, None));
-    let commits = store::log::decode_commits(std::iter::from_fn(|| entries.next_if(|entry| *entry != END)))?;
+    let (mut store, dump) = (Store::new(), std::iter::from_fn(|| entries.next_if(|entry| *entry != END)));
+    store::log::for_each_commit(dump, |commit| store.apply(now, commit))?;
     require(entries.eq([END]))?;
-    let mut store = Store::new();
-    commits.into_iter().for_each(|commit| store.apply(now, commit));
     Ok(Snapshot { identity, progress, store })
 }

@@ -208,9 +208,8 @@ impl Machine {
         let (unsaved, size) = (self.0.unsaved_bytes.load(Ordering::Relaxed), contents.store.size());
         drop(applying);
         let encode = move || {
-            let (progress, dump) = (contents.progress.clone(), contents.store.to_commit(now));
-            drop(contents);
-            (snapshot::encode_body(&progress, dump), progress.meta)
+            let Contents { store, progress, .. } = &*contents;
+            (snapshot::encode_body(progress, store, now), progress.meta.clone())
         };
         let (body, meta) = offload(&*self.0.host, encode).await?;
         self.save(&meta, body.into()).await?;

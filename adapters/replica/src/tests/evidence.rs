@@ -65,7 +65,7 @@ quickcheck! {
             step(&mut leader, early, *it).into_iter().for_each(|commit| follower.apply(late, commit));
             if at == snapshot_at % steps.len() {
                 let before = contents(follower);
-                let body = snapshot::encode_body(&before.progress, before.store.to_commit(late));
+                let body = snapshot::encode_body(&before.progress, &before.store, late);
                 let read = snapshot::read(&[snapshot::encode_head(&identity()), body].concat(), Time::ZERO).unwrap();
                 assert_eq!(read.progress, before.progress);
                 follower = read.store;
@@ -148,7 +148,7 @@ fn the_formats_of_the_evidence_have_not_changed() {
     let checksums = checksum(&contents).into_iter().collect();
     let report =
         Report { history, checksums, origin: notes().origin, asker: Some(name), ..Report::default() };
-    let body = snapshot::encode_body(&contents.progress, contents.store.to_commit(Time::ZERO));
+    let body = snapshot::encode_body(&contents.progress, &contents.store, Time::ZERO);
     let corpus = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../fuzz/corpus");
     for (name, bytes) in [
         ("replica_message/claim", claim.to_vec()),

@@ -52,7 +52,7 @@ pub(super) fn files() -> (Vec<u8>, Vec<u8>) {
         Membership::new(vec![BTreeSet::from([1])], BTreeMap::from([(1, "one".to_owned())])).unwrap();
     let meta =
         SnapshotMeta { last_log_id: position, last_membership: StoredMembership::new(position, membership) };
-    let body = snapshot::encode_body(&Progress { meta, ..Progress::default() }, store.to_commit(Time::ZERO));
+    let body = snapshot::encode_body(&Progress { meta, ..Progress::default() }, &store, Time::ZERO);
     let takeover = Entry { log_id: log_id(2, 2), payload: EntryPayload::Normal(Proposal::Takeover) };
     let mut log = Journal {
         vote: Some(Vote::new_committed(2, 1)),

@@ -117,10 +117,18 @@ pub const DUMP_CHANGES: usize = 64;
 /// Appends a dump as short commits, so that a reader never buffers all of it.
 #[doc(hidden)]
 pub fn append_dump(out: &mut Vec<u8>, Commit { index, changes }: Commit) {
-    let mut changes = changes.into_iter().peekable();
-    while changes.peek().is_some() {
-        append(out, &Commit { index, changes: changes.by_ref().take(DUMP_CHANGES).collect() });
-    }
+    short_commits(index, changes.into_iter()).for_each(|commit| append(out, &commit));
+}
+
+/// A full dump of the store, as the commits of [`append_dump`]. Only one of them is in memory at a time.
+#[doc(hidden)]
+pub fn dump_commits(store: &Store, now: Time) -> impl Iterator<Item = Commit> {
+    short_commits(store.index(), store.dump(now))
+}
+
+fn short_commits(index: u64, mut changes: impl Iterator<Item = Change>) -> impl Iterator<Item = Commit> {
+    let next = move || Commit { index, changes: changes.by_ref().take(DUMP_CHANGES).collect() };
+    core::iter::repeat_with(next).take_while(|commit| !commit.changes.is_empty())
 }
 
 /// Appends an entry. Its value is assembled in `buffer`.
@@ -214,16 +222,29 @@ pub fn read(bytes: &[u8], now: Time) -> LogContents {
 /// An entry is unknown or invalid, or the last commit is incomplete.
 #[doc(hidden)]
 pub fn decode_commits<'a>(entries: impl Iterator<Item = log::Entry<'a>>) -> Result<Vec<Commit>, Malformed> {
-    let (mut commits, mut changes) = (Vec::new(), Vec::new());
+    let mut commits = Vec::new();
+    for_each_commit(entries, |commit| commits.push(commit)).map(|()| commits)
+}
+
+/// As [`decode_commits`], but passes on each commit as soon as it is complete.
+///
+/// # Errors
+/// As for [`decode_commits`]. The commits before the error have been passed on.
+#[doc(hidden)]
+pub fn for_each_commit<'a>(
+    entries: impl Iterator<Item = log::Entry<'a>>,
+    mut receive: impl FnMut(Commit),
+) -> Result<(), Malformed> {
+    let mut changes = Vec::new();
     for entry in entries {
         let count = changes.len();
         match decode(entry, &mut changes)? {
-            Some(index) => commits.push(Commit { index, changes: core::mem::take(&mut changes) }),
+            Some(index) => receive(Commit { index, changes: core::mem::take(&mut changes) }),
             None if changes.len() == count => return Err(Malformed::Type),
             None => {}
         }
     }
-    if changes.is_empty() { Ok(commits) } else { Err(Malformed::Truncated) }
+    if changes.is_empty() { Ok(()) } else { Err(Malformed::Truncated) }
 }
 
 /// Consecutive changes of a commit.

@@ -429,16 +429,22 @@ impl Store {
     /// A full dump: the commit that rebuilds this store from an empty one.
     #[must_use]
     pub fn to_commit(&self, now: Time) -> Commit {
+        Commit { index: self.index, changes: self.dump(now).collect() }
+    }
+
+    /// The changes of [`to_commit`](Self::to_commit), one at a time. A list of them would be nearly half as large as
+    /// a store of small keys.
+    pub(super) fn dump(&self, now: Time) -> impl Iterator<Item = Change> {
         let (keys, forgotten, sessions) = (self.keys.index, self.keys.forgotten, self.sessions_index);
-        let running = self.delays.iter().filter(|(_, until)| *until > now);
-        let delays = running.map(|(key, until)| Change::Delay { key: key.clone(), time: until.since(now) });
+        let running = self.delays.iter().filter(move |(_, until)| *until > now);
+        let delays =
+            running.map(move |(key, until)| Change::Delay { key: key.clone(), time: until.since(now) });
         let deletes = self.keys.deletes().map(|(key, index)| Change::Delete { key: key.clone(), index });
-        let changes = core::iter::once(Change::Indexes { keys, sessions, forgotten })
+        core::iter::once(Change::Indexes { keys, sessions, forgotten })
             .chain(self.sessions().cloned().map(Change::Begin))
             .chain(self.keys.all().cloned().map(Change::Put))
             .chain(deletes)
-            .chain(delays);
-        Commit { index: self.index, changes: changes.collect() }
+            .chain(delays)
     }
 
     #[doc(hidden)]

@@ -239,7 +239,7 @@ impl Compaction {
     ///
     /// # Errors
     /// An I/O error. The new file is removed.
-    pub(super) fn fill(mut self, contents: Commit) -> Result<Compaction, FileError> {
+    pub(super) fn fill(mut self, store: &Store, now: Time) -> Result<Compaction, FileError> {
         let write = || -> io::Result<File> {
             match fs::remove_file(&self.path) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
@@ -247,15 +247,10 @@ impl Compaction {
             }
             let mut file =
                 OpenOptions::new().read(true).append(true).create_new(true).mode(0o600).open(&self.path)?;
-            let Commit { index, changes } = contents;
             let mut bytes = Vec::new();
-            log::start(&mut bytes, &Commit { index, changes: Vec::new() });
-            let mut changes = changes.into_iter().peekable();
-            while changes.peek().is_some() {
-                log::append(
-                    &mut bytes,
-                    &Commit { index, changes: changes.by_ref().take(log::DUMP_CHANGES).collect() },
-                );
+            log::start(&mut bytes, &Commit { index: store.index(), changes: Vec::new() });
+            for commit in log::dump_commits(store, now) {
+                log::append(&mut bytes, &commit);
                 env::before_write(bytes.len(), None)?;
                 file.write_all(&bytes)?;
                 bytes.clear();
@@ -390,9 +385,9 @@ mod tests {
         put(&mut opened, "b", b"before");
         let compaction = opened.disk.begin_compaction();
         assert!(!has_grown(&opened.disk), "one at a time");
-        let contents = opened.store.to_commit(Time::ZERO);
+        let contents = opened.store.clone();
         put(&mut opened, "c", b"meanwhile");
-        let compaction = compaction.fill(contents).unwrap();
+        let compaction = compaction.fill(&contents, Time::ZERO).unwrap();
         put(&mut opened, "a", b"small");
         let compaction = compaction.follow(opened.disk.len()).unwrap();
         assert_eq!(opened.disk.unseen(&compaction), 0);

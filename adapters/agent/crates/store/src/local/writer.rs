@@ -75,8 +75,7 @@ pub(super) async fn run(shared: Arc<Shared>, mut disk: Disk, log: Log) {
             // Only this task changes the durable copy, so it matches the log.
             let durable = shared.lock().durable.clone();
             let now = shared.now();
-            compacting =
-                durable.map(|durable| env::spawn_blocking(move || compaction.fill(durable.to_commit(now))));
+            compacting = durable.map(|durable| env::spawn_blocking(move || compaction.fill(&durable, now)));
         }
     }
 }
