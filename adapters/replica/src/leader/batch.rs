@@ -10,6 +10,7 @@ use bytes::Bytes;
 use tidings_core::store::{Commit, Store, log};
 
 use super::Leader;
+use super::sharing::{Written, written_by};
 use crate::host::offload;
 use crate::types::PIECE_BYTES_MAX;
 
@@ -21,6 +22,13 @@ const INLINE_BYTES_MAX: u64 = 256 << 10;
 pub(super) enum Queued {
     Changes(Commit),
     Range { index: u64, keys: RangeInclusive<Bytes> },
+}
+
+/// Commits that are proposed together.
+pub(super) struct Batch {
+    pub(super) bytes: Bytes,
+    pub(super) piece_len: usize,
+    pub(super) written: Vec<Written>,
 }
 
 impl Leader {
@@ -42,8 +50,8 @@ impl Leader {
             && peers.iter().all(|it| !it.is_alive || it.advert.can_read_ranges())
     }
 
-    /// Returns the batch and the length of its pieces. `size` is that of the written entries.
-    pub(super) async fn encode(&self, commits: Vec<Queued>, size: u64) -> Option<(Bytes, usize)> {
+    /// `size` is that of the written entries.
+    pub(super) async fn encode(&self, commits: Vec<Queued>, size: u64) -> Option<Batch> {
         let count = |it: &Queued| if let Queued::Changes(commit) = it { commit.changes.len() } else { 1 };
         let changes: usize = commits.iter().map(count).sum();
         let encode = move || {
@@ -60,7 +68,7 @@ impl Leader {
             }
             bytes.shrink_to_fit();
             let piece_len = bytes.len().div_ceil(pieces_min).min(PIECE_BYTES_MAX);
-            (Bytes::from(bytes), piece_len)
+            Batch { bytes: bytes.into(), piece_len, written: written_by(&commits) }
         };
         if changes > INLINE_CHANGES_MAX || size > INLINE_BYTES_MAX {
             offload(&*self.host, encode).await.ok()

@@ -5,6 +5,7 @@
 //! a quorum has confirmed that this replica still leads, so no guarantee depends on clocks.
 
 mod batch;
+mod sharing;
 pub(crate) mod work;
 
 use std::collections::VecDeque;
@@ -16,10 +17,11 @@ use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
 use tidings_core::Time;
 use tidings_core::store::{Change, Commit, Session, SessionId, Store};
-use tokio::sync::{Notify, RwLock, oneshot};
+use tokio::sync::{Notify, RwLock, mpsc, oneshot};
 use tokio::time::sleep;
 
-use self::batch::Queued;
+use self::batch::{Batch, Queued};
+use self::sharing::Written;
 use self::work::{holds_many_locks, written_bytes};
 use crate::host::{Host, bug, lock, offload};
 use crate::machine::Machine;
@@ -42,7 +44,7 @@ pub(crate) struct Leader {
     host: Arc<dyn Host>,
     machine: Machine,
     range_keys_min: usize,
-    /// The applied copy, plus the commits that are queued or in flight.
+    /// The applied copy, plus the commits that are queued or in flight. The two [share](sharing) their records.
     working: Mutex<Store>,
     /// A large write runs against a clone of `working`, and holds this lock exclusively. Other writes share it, and
     /// renewals do not need it.
@@ -131,10 +133,12 @@ impl Leader {
 
     /// Runs until a proposal or a confirmation fails.
     pub(crate) async fn run(self: &Arc<Self>, member: &Member) {
+        let (sender, receiver) = mpsc::channel(sharing::BATCHES_MAX);
         tokio::select! {
             biased;
-            _ = self.propose_batches(member) => {}
+            _ = self.propose_batches(member, &sender) => {}
             () = self.confirm_rounds(member) => {}
+            () = self.share_records(receiver) => {}
             never = self.expire_sessions() => match never {},
         }
     }
@@ -320,7 +324,11 @@ impl Leader {
     }
 
     /// Returns when a proposal has failed or was skipped. The outcome of its batch is then unknown.
-    async fn propose_batches(&self, member: &Member) -> Option<Infallible> {
+    async fn propose_batches(
+        &self,
+        member: &Member,
+        to_share: &mpsc::Sender<Vec<Written>>,
+    ) -> Option<Infallible> {
         let mut sequence = 0;
         loop {
             self.has_batch.notified().await;
@@ -329,8 +337,8 @@ impl Leader {
                 queue.is_batch_in_flight = true;
                 (std::mem::take(&mut queue.commits), std::mem::take(&mut queue.waiting), queue.bytes)
             };
-            let ((mut bytes, piece_len), mut in_flight) =
-                (self.encode(commits, size).await?, VecDeque::new());
+            let Batch { mut bytes, piece_len, written } = self.encode(commits, size).await?;
+            let mut in_flight = VecDeque::new();
             while !bytes.is_empty() || !in_flight.is_empty() {
                 if bytes.is_empty() || in_flight.len() == PIECES_IN_FLIGHT_MAX {
                     let applied: Applied = in_flight.pop_front()?;
@@ -343,9 +351,14 @@ impl Leader {
                 sequence += 1;
             }
             waiting.into_iter().for_each(|waiting| _ = waiting.send(Ok(())));
-            let mut queue = lock(&self.queue);
-            (queue.is_batch_in_flight, queue.bytes) = (false, queue.bytes.saturating_sub(size));
+            {
+                let mut queue = lock(&self.queue);
+                (queue.is_batch_in_flight, queue.bytes) = (false, queue.bytes.saturating_sub(size));
+            }
             self.drained.notify_waiters();
+            if !written.is_empty() {
+                to_share.send(written).await.ok()?;
+            }
         }
     }
 

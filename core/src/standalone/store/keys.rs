@@ -71,11 +71,16 @@ impl Keys {
 
     /// Sets or removes the entry of a key, and returns the previous one.
     pub(super) fn replace(&mut self, key: &Bytes, entry: Option<Entry>) -> Option<Arc<Entry>> {
+        self.replace_shared(key, entry.map(Arc::new))
+    }
+
+    /// As [`replace`](Self::replace), with an entry that other stores may also hold.
+    pub(super) fn replace_shared(&mut self, key: &Bytes, entry: Option<Arc<Entry>>) -> Option<Arc<Entry>> {
         let holder = entry.as_ref().and_then(|entry| entry.session);
         let size = |entry: &Entry| Store::entry_size(&entry.key, &entry.value);
-        self.bytes += entry.as_ref().map_or(0, size);
+        self.bytes += entry.as_deref().map_or(0, size);
         let before = match entry.map(|entry| (entry.modify_index, entry)) {
-            Some((index, entry)) => self.entries.insert(ByKey(Arc::new(entry)), index),
+            Some((index, entry)) => self.entries.insert(ByKey(entry), index),
             None => self.entries.remove(&key[..]),
         };
         let before = before.map(|(entry, _)| entry.0);
@@ -88,6 +93,15 @@ impl Keys {
             holder.map(|session| self.held.insert((session, key.clone()), ()));
         }
         before
+    }
+
+    /// Replaces the entry of a key with that of `other`, if they are equal.
+    pub(super) fn share(&mut self, other: &Keys, key: &[u8]) {
+        if let Some((shared, index)) = other.entries.get_key_value(key)
+            && self.get(key) == Some(&shared.0)
+        {
+            self.entries.insert(shared.clone(), *index);
+        }
     }
 
     /// Removes the entries of these keys. Keys that are also adjacent in the store are removed as one range.

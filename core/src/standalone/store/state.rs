@@ -159,7 +159,7 @@ impl Store {
             return (Ok(results), self.commit_keys(before));
         }
         for (key, entry) in before.into_iter().rev() {
-            self.keys.replace(&key, entry.map(Arc::unwrap_or_clone));
+            self.keys.replace_shared(&key, entry);
         }
         (Err(failed), None)
     }

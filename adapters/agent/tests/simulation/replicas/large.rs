@@ -69,6 +69,36 @@ fn a_very_large_delete_is_logged_as_a_range_that_leaves_no_trace_for_a_rollback(
 }
 
 #[test]
+fn a_leader_holds_each_key_and_session_once() {
+    let (mut world, client) = with_client(1);
+    let send = |method, target: &str, body: String| world.shared.send(client, method, target, body);
+    let mut requests = Vec::new();
+    // Overwrites, sessions and large writes overlap with the batches before them.
+    for round in 0..20 {
+        let set = |n| json!({"KV": {"Verb": "set", "Key": format!("big/{}/{n}", round / 2), "Flags": round}});
+        let delete = json!({"KV": {"Verb": "delete-tree", "Key": format!("big/{}/9", round / 2)}});
+        let operations = (0..100).map(set).chain((round % 3 == 0).then_some(delete));
+        requests.push(send("PUT", "/v1/txn", operations.collect::<Value>().to_string()));
+        requests.push(send("PUT", &format!("/v1/kv/{round}"), "a".repeat(round * 5000)));
+        requests.push(send("PUT", "/v1/session/create", String::new()));
+    }
+    requests.into_iter().for_each(|request| assert_eq!(world.reply(request).status, 200));
+    // A transaction that fails puts the deleted keys back.
+    let failing =
+        json!([{"KV": {"Verb": "delete-tree", "Key": "big/"}}, {"KV": {"Verb": "get", "Key": "none"}}]);
+    assert_eq!(world.put(client, "/v1/txn", failing).status, 409);
+    world.run(secs(1));
+
+    let working =
+        world.call(0, |replica| async move { replica.write(|store, _| (store.clone(), None)).await });
+    let (working, applied) = (working.unwrap(), world.contents(0).unwrap());
+    assert!(working.len() > 900 && working.session_count() == 21);
+    assert_eq!(working.pinned_bytes(applied.store()), 0);
+    assert!(working.sessions().zip(applied.store().sessions()).all(|(a, b)| std::ptr::eq(a, b)));
+    world.compare_replicas().unwrap();
+}
+
+#[test]
 fn a_forwarded_response_fails_if_the_leader_crashes_midway() {
     let (mut world, client) = with_client(1);
     fill(&mut world, 5, "a");

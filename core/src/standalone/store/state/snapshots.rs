@@ -1,5 +1,7 @@
 //! Supports readers and writers that work on a clone of the store.
 
+use alloc::sync::Arc;
+
 use crate::interface::time::Time;
 use crate::standalone::store::{Change, Commit, Entry, Session, SessionId, Store};
 
@@ -36,6 +38,18 @@ impl Store {
             if let Change::Begin(Session { id, .. }) | Change::End(id) = change {
                 self.set_end(*id, own.get(id).copied());
             }
+        }
+    }
+
+    /// Frees this store's entry for a key, and refers to that of `other` instead. Does nothing unless the two are equal.
+    pub fn share_entry(&mut self, other: &Store, key: &[u8]) {
+        self.keys.share(&other.keys, key);
+    }
+
+    /// As [`share_entry`](Self::share_entry), for a session.
+    pub fn share_session(&mut self, other: &Store, id: SessionId) {
+        if let Some(shared) = other.sessions.get(&id).filter(|it| self.sessions.get(&id) == Some(it)) {
+            self.sessions.insert(id, Arc::clone(shared));
         }
     }
 

@@ -32,6 +32,18 @@ fn a_snapshot_pins_each_replaced_entry_once() {
 }
 
 #[test]
+fn only_equal_entries_are_shared() {
+    let (mut store, mut other) = (Store::new(), Store::new());
+    (0..300).for_each(|key| [&mut store, &mut other].into_iter().for_each(|it| put(it, key, 0)));
+    [7, 300].into_iter().for_each(|key| put(&mut store, key, 1));
+    put(&mut other, 301, 0);
+    let before = store.to_commit(at(0));
+    (0..=302).for_each(|key| store.share_entry(&other, format!("{key:03}").as_bytes()));
+    assert_eq!(store.to_commit(at(0)), before);
+    assert_eq!(store.pinned_bytes(&other), 2 * Store::entry_size(b"000", b"000"));
+}
+
+#[test]
 fn renewals_survive_the_switch_to_a_later_or_an_earlier_clone() {
     let create = |store: &mut Store, n: u8| {
         store.create_session(at(n.into()), Session { ttl: Duration::from_secs(10), ..session(n) }).unwrap()
