@@ -27,7 +27,7 @@ const SLICE: usize = 16 << 10;
 const WRITE_COST: usize = 256;
 /// Reports waiting for the node; beyond, streams stop reading.
 const REPORTS_MAX: usize = 64;
-/// After what is pending was written, how long the peer may take to finish.
+/// After what is pending was written, how long the peer may take to finish. A response gets [`Limits::linger`] more.
 const DRAIN: Duration = Duration::from_secs(1);
 
 /// A message from a stream's task to the node.
@@ -219,7 +219,7 @@ impl<R: Runtime> Streams<R> {
             pending: VecDeque::new(),
             linger: self.limits.linger,
             _permit: permit,
-            _held: None,
+            held: None,
         }
     }
 }
@@ -234,7 +234,8 @@ struct Worker<R> {
     pending: VecDeque<QueuedBytes>,
     linger: Duration,
     _permit: OwnedSemaphorePermit,
-    _held: Option<mpsc::Sender<Infallible>>,
+    /// Set if the stream carries a response.
+    held: Option<mpsc::Sender<Infallible>>,
 }
 
 /// What one attempt to read gave.
@@ -262,7 +263,7 @@ impl<R: Runtime> Worker<R> {
                     result = &mut connecting => break result,
                     command = self.commands.recv() => match command {
                         Some(StreamCommand::Write(pending)) => self.pending.push_back(pending),
-                        Some(StreamCommand::Hold(token)) => self._held = Some(token),
+                        Some(StreamCommand::Hold(token)) => self.held = Some(token),
                         Some(StreamCommand::Close) | None => return,
                     },
                 }
@@ -304,7 +305,7 @@ impl<R: Runtime> Worker<R> {
                         Ok(())
                     }
                     Some(StreamCommand::Hold(token)) => {
-                        self._held = Some(token);
+                        self.held = Some(token);
                         Ok(())
                     }
                     // Rejected before any write: nothing to flush or to wait for.
@@ -379,7 +380,12 @@ impl<R: Runtime> Worker<R> {
         loop {
             tokio::select! {
                 biased;
-                () = alarm.rings() => return,
+                () = alarm.rings() => match self.held.take() {
+                    // On a slow link, the end of a response is still in the socket's buffer, and the peer still confirms
+                    // the parts that arrive. A shutdown does not wait for that.
+                    Some(_) => alarm.set(self.runtime.now() + self.linger),
+                    None => return,
+                },
                 _ = stream.readable() => match stream.try_read(&mut scratch, 1 << 10) {
                     Ok(1..) => scratch.clear(),
                     Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}

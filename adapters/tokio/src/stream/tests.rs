@@ -117,6 +117,23 @@ async fn an_answer_survives_bytes_that_were_never_read() {
 }
 
 #[tokio::test]
+async fn a_response_survives_a_slow_peer_that_confirms_its_parts() {
+    let mut streams = streams();
+    let (id, mut peer) = accepted(&mut streams).await;
+    streams.mark_response(id);
+    streams.send(id, Bytes::from(vec![7; 200_000])).unwrap();
+    streams.close(id);
+    tokio::time::sleep(DRAIN).await;
+    // A socket that is closed responds to the first confirmation with a reset.
+    for _ in 0..4 {
+        tokio::time::sleep(DRAIN / 10).await;
+        peer.read_exact(&mut vec![0; 50_000]).await.unwrap();
+        peer.write_all(b"read").await.unwrap();
+    }
+    assert_eq!(peer.read(&mut [0]).await.unwrap(), 0);
+}
+
+#[tokio::test]
 async fn a_peer_that_never_reads_holds_no_more_than_its_backlog() {
     let mut streams = streams();
     let (id, _peer) = accepted(&mut streams).await;
