@@ -201,7 +201,7 @@ impl StoreService {
                     continue;
                 }
                 Route::Here(backend) => {
-                    let started = Instant::now();
+                    let (started, _invalidation) = (Instant::now(), self.forwarder.invalidation(request));
                     let may_move = request.wait.is_some() && self.tracker.shares_dev_store();
                     let result = tokio::select! {
                         biased;
@@ -234,8 +234,8 @@ impl StoreService {
                 return Ok(Served::Forwarded(backup));
             }
             if let Some(error) = self.give_up(request, failure, &mut progress) {
-                let recalled = self.forwarder.recall_after(request, &error);
-                return recalled.map(Served::Forwarded).ok_or_else(|| self.explain(error, progress).into());
+                let copy = boxed(self.forwarder.copy_after(request, &error)).await;
+                return copy.map(Served::Forwarded).ok_or_else(|| self.explain(error, progress).into());
             }
             self.pause(tried.as_deref(), request.wait.map(|_| progress.deadline())).await;
         }

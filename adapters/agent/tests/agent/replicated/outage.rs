@@ -83,6 +83,33 @@ async fn without_a_quorum_only_stale_reads_work_until_a_survivor_is_recovered() 
 }
 
 #[test]
+fn stale_reads_prefer_a_current_replica_to_an_older_cached_response() {
+    let mut cluster = Replicas::of_three();
+    let leader = cluster.healthy();
+    let survivor = REPLICAS.into_iter().find(|name| *name != leader).unwrap();
+    let (client, server) = (cluster.client().http(), cluster[survivor].http());
+    for key in ["changed", "deleted"] {
+        cluster.write_key(key, "old");
+        for agent in [&client, &server] {
+            assert_eq!(agent.get(&format!("/v1/kv/{key}?stale&raw")).until_served().text(), "old");
+        }
+    }
+    cluster.write_key("changed", "new");
+    client.delete("/v1/kv/deleted").until_served().ok();
+    let key_count = |name: &str| {
+        let metrics = cluster[name].get("/v1/agent/metrics?format=prometheus").send().text();
+        metrics.lines().find(|line| line.starts_with("tidings_store_keys ")).unwrap().to_owned()
+    };
+    until("the survivor has applied the delete", || key_count(survivor) == key_count(&leader));
+    REPLICAS.into_iter().filter(|name| *name != survivor).for_each(|name| cluster[name].kill());
+
+    for agent in [&client, &server] {
+        assert_eq!(agent.get("/v1/kv/changed?stale&raw").until_served().text(), "new");
+        agent.get("/v1/kv/deleted?stale&raw").until_served().has_status(404);
+    }
+}
+
+#[test]
 fn a_backup_takes_the_place_of_a_store_that_has_lost_all_replicas() {
     needs!(FULL_RUN);
     let mut cluster = Replicas::of_three();

@@ -7,6 +7,7 @@ mod operations;
 pub(super) mod progress;
 mod rollbacks;
 mod scenarios;
+mod stale;
 mod tokens;
 
 use std::hash::{Hash as _, Hasher as _};
@@ -108,6 +109,8 @@ impl Run {
             self.recover()?;
             if self.rng.chance(0.5) { self.overlap_faults() } else { self.fail_one_host()? }
         }
+        self.recover()?;
+        stale::read_in_outage(self)?;
         self.recover()?;
         self.fail_holder()?;
         lock(&self.record).agents.clear();

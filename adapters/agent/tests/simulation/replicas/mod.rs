@@ -17,6 +17,7 @@ mod servers;
 mod sessions;
 mod shrinking;
 mod space;
+mod stale;
 mod strays;
 
 use std::time::Duration;

@@ -5,6 +5,7 @@ mod forwarding;
 mod reboots;
 mod reloads;
 mod renames;
+mod stale;
 mod watches;
 
 use serde_json::{Value, json};

@@ -5,6 +5,7 @@
 //! | `message` | the format of a request and its response |
 //! | `shared` | identical reads share one request |
 //! | `stale`, `last_known` | `?stale` reads while the store is unreachable |
+//! | `invalidation`, `key_index` | writes end the cached responses for their keys |
 //! | `leader_search`, `replica_reads` | finding the leader of a replicated store, and `?stale` reads without one |
 //! | `send`, `limits` | sends a request once, and limits the requests in flight |
 //! | `link`, `frames` | the one channel that carries the requests |
@@ -13,6 +14,8 @@
 pub mod download;
 pub(crate) mod errors;
 pub mod frames;
+mod invalidation;
+mod key_index;
 mod last_known;
 pub mod leader_search;
 pub mod limits;
@@ -81,6 +84,7 @@ struct Inner {
     last_known: LastKnown,
     waiting_reads: SharedReads<Reply>,
     reads: SharedReads<Reply>,
+    replica_reads: SharedReads<replica_reads::Responses>,
     conditions: ConditionLog,
 }
 
@@ -103,6 +107,7 @@ impl Forwarder {
             last_known: LastKnown::default(),
             waiting_reads: SharedReads::default(),
             reads: SharedReads::default(),
+            replica_reads: SharedReads::default(),
             conditions: ConditionLog::new(log, "store"),
             catalog,
             tracker,
@@ -118,22 +123,34 @@ impl Forwarder {
         progress: &'a mut Progress,
     ) -> BoxFuture<'a, Result<Response, Failure>> {
         Box::pin(async move {
-            let bytes = match stale::cache_key(request) {
-                // Boxed: it would enlarge the future of every request.
-                Some(key) => Box::pin(self.read_and_keep(host, request, key, progress)).await?,
-                None => self.ask(host, request, request.wait, progress).await?,
-            };
-            let mut response = read_answer(&bytes).map_err(|error| {
-                Failure::Final(StoreError::Unknown(format!(
-                    "cannot decode the response from the store host: {error}"
-                )))
-            })?;
-            if response.status == REFERRAL {
-                response = Box::pin(self.download(host, &request.http)).await?;
-            }
-            // Releases up to 0.2.0 do not name themselves in a 403.
-            Ok(response.refused_by(&host.name))
+            let invalidation = self.remote_invalidation(request);
+            let result = self.exchange(host, request, progress).await;
+            invalidation.finish(&result);
+            result
         })
+    }
+
+    async fn exchange(
+        &self,
+        host: &StoreHost,
+        request: &StoreRequest<'_>,
+        progress: &mut Progress,
+    ) -> Result<Response, Failure> {
+        let bytes = match stale::cache_key(request) {
+            // Boxed: it would enlarge the future of every request.
+            Some(key) => Box::pin(self.read_and_keep(host, request, key, progress)).await?,
+            None => self.ask(host, request, request.wait, progress).await?,
+        };
+        let mut response = read_answer(&bytes).map_err(|error| {
+            Failure::Final(StoreError::Unknown(format!(
+                "cannot decode the response from the store host: {error}"
+            )))
+        })?;
+        if response.status == REFERRAL {
+            response = Box::pin(self.download(host, &request.http)).await?;
+        }
+        // Releases up to 0.2.0 do not name themselves in a 403.
+        Ok(response.refused_by(&host.name))
     }
 
     /// Follows a referral. A blocking query has already waited.
