@@ -1,5 +1,6 @@
 //! An index of sessions by node and check.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use tidings_agent_catalog::SERF_HEALTH;
@@ -20,6 +21,10 @@ pub(super) struct Nodes {
     on: BTreeMap<String, OnNode>,
     /// The node and the checks of each session.
     of: HashMap<SessionId, (String, Vec<String>)>,
+    /// The number of sessions, including those without a node.
+    count: usize,
+    /// The last change of sessions that this index is known to have. The end of a session does not tell its index.
+    followed: Cell<u64>,
 }
 
 #[derive(Default)]
@@ -32,6 +37,7 @@ impl Nodes {
     pub(super) fn of(store: &Store) -> Nodes {
         let mut nodes = Nodes::default();
         store.sessions().for_each(|session| nodes.begin(session));
+        nodes.on_followed(store.sessions_index());
         nodes
     }
 
@@ -46,6 +52,8 @@ impl Nodes {
     }
 
     pub(super) fn begin(&mut self, session: &Session) {
+        self.count += 1;
+        self.on_followed(session.create_index);
         // A session without a node does not depend on the catalog.
         if session.node.is_empty() {
             return;
@@ -60,6 +68,7 @@ impl Nodes {
     }
 
     pub(super) fn end(&mut self, id: SessionId) {
+        self.count = self.count.saturating_sub(1);
         let Some((node, checks)) = self.of.remove(&id) else { return };
         let Some(on) = self.on.get_mut(&node) else { return };
         on.all.remove(&id);
@@ -74,6 +83,28 @@ impl Nodes {
         if on.all.is_empty() {
             self.on.remove(&node);
         }
+    }
+
+    /// Records that this index has all changes up to a commit that began or ended a session.
+    pub(super) fn on_followed(&self, index: u64) {
+        self.followed.set(self.followed.get().max(index));
+    }
+
+    /// Takes the result of a scan: no session in `store` was created after `newest`.
+    pub(super) fn on_scanned(&self, store: &Store, newest: u64) {
+        // If this index has seen all of these sessions begin, and has no others, it has also seen every end.
+        if self.followed.get() >= newest && self.count == store.session_count() {
+            self.on_followed(store.sessions_index());
+        }
+    }
+
+    /// A node's sessions in the order of their IDs. `None`: they are more than `max`, or this index may differ from
+    /// `store`, which it follows with a short delay.
+    pub(super) fn sessions_on(&self, store: &Store, node: &str, max: usize) -> Option<Vec<Session>> {
+        let is_current = self.followed.get() == store.sessions_index() && self.count == store.session_count();
+        let ids = self.on.get(node).map(|on| &on.all);
+        (is_current && ids.is_none_or(|ids| ids.len() <= max))
+            .then(|| ids.into_iter().flatten().filter_map(|id| store.session(*id).cloned()).collect())
     }
 
     pub(super) fn has_sessions_on(&self, node: &str) -> bool {
@@ -122,6 +153,37 @@ mod tests {
     use tidings_core::{Config, Node, Time};
 
     use super::*;
+
+    #[test]
+    fn sessions_are_listed_only_while_the_index_matches_the_store() {
+        let (mut store, id) = (Store::new(), |n| SessionId::from_bytes([n; 16]));
+        let begin = |store: &mut Store, n, node: &str| {
+            store.create_session(Time::ZERO, Session { node: node.into(), ..Session::new(id(n)) }).unwrap()
+        };
+        let listed = |nodes: &Nodes, store: &Store| {
+            nodes.sessions_on(store, "a", 2).map(|all| Vec::from_iter(all.iter().map(|it| it.id)))
+        };
+        for (n, node) in [(1, "a"), (2, "b"), (3, "")] {
+            begin(&mut store, n, node);
+        }
+        let (mut nodes, before) = (Nodes::of(&store), store.clone());
+        assert_eq!(listed(&nodes, &store), Some(vec![id(1)]));
+
+        // The number of sessions stays the same.
+        let (begun, ended) = (begin(&mut store, 4, "a"), store.destroy_session(Time::ZERO, id(3)).unwrap());
+        for commit in [&begun, &ended] {
+            nodes.on_scanned(&store, begun.index);
+            assert_eq!(listed(&nodes, &store), None, "the index is behind");
+            nodes.follow(&commit.changes);
+        }
+        nodes.on_scanned(&store, begun.index);
+        assert_eq!(listed(&nodes, &store), Some(vec![id(1), id(4)]));
+        assert_eq!(listed(&nodes, &before), None, "the index is ahead");
+        nodes.follow(&begin(&mut store, 5, "b").changes);
+        assert_eq!(listed(&nodes, &store), Some(vec![id(1), id(4)]));
+        nodes.follow(&begin(&mut store, 6, "a").changes);
+        assert_eq!(listed(&nodes, &store), None, "there are too many");
+    }
 
     #[test]
     fn a_check_counts_as_missing_once_the_records_of_its_node_have_arrived() {

@@ -226,6 +226,41 @@ impl StoreBackend {
         })
     }
 
+    /// As [`read`](Self::read), for the sessions of one node.
+    pub(super) async fn sessions_on(
+        &self,
+        node: &str,
+        since: Option<WaitOptions>,
+        stale: bool,
+    ) -> Result<ReadResult, StoreError> {
+        let result = |store: &Store, sessions| ReadResult {
+            index: store.sessions_index(),
+            entries: Vec::new(),
+            sessions,
+        };
+        let look_up = |store: &Store| {
+            let sessions =
+                self.with_indexes(|it| it.sessions_by_node().sessions_on(store, node, bulk::ITEMS));
+            sessions.map(|sessions| result(store, sessions)).ok_or_else(|| Snapshot::of(store))
+        };
+        let scan = |store: &Store| {
+            let mut newest = 0;
+            let all = store.sessions().inspect(|it| newest = newest.max(it.create_index));
+            let sessions = all.filter(|it| it.node == node).cloned().collect();
+            self.with_indexes(|it| it.sessions_by_node().on_scanned(store, newest));
+            result(store, sessions)
+        };
+        match self.view(Some(&ReadTarget::Sessions).zip(since), stale, look_up).await? {
+            Some(Ok(found)) => Ok(found),
+            Some(Err(store)) => Ok(bulk::run_if(store.session_count() > bulk::ITEMS, || scan(&store)).await),
+            None => {
+                let mut found = self.read(ReadTarget::Sessions, since, stale).await?;
+                found.sessions.retain(|it| it.node == node);
+                Ok(found)
+            }
+        }
+    }
+
     /// As [`read`](Self::read), without copying the entries of a large prefix. Also returns the index.
     pub(super) async fn list(
         &self,

@@ -93,3 +93,22 @@ fn the_age_of_a_lock_is_true_or_marked_as_a_bound() {
     world.converge(secs(10)).unwrap();
     assert_eq!(lock(&mut world)["Exact"], false);
 }
+
+#[test]
+fn the_sessions_of_a_node_are_listed_and_watched() {
+    let (mut world, client) = with_client(1);
+    let create = |world: &mut World, host| world.put(host, "/v1/session/create", "").id();
+    let ids =
+        |list: serde_json::Value| Vec::from_iter(list.as_array().unwrap().iter().map(|it| it["ID"].clone()));
+    let mut own = [(); 3].map(|()| create(&mut world, client));
+    own.sort();
+    let other = create(&mut world, 1);
+    let listed = world.get(2, "/v1/session/node/client");
+    assert_eq!(ids(listed.json()), own);
+    let watch = world.watch(2, &format!("/v1/session/node/client?index={}", listed.index()));
+    world.put(client, &format!("/v1/session/destroy/{}", own[0]), "");
+    assert_eq!(ids(world.reply(watch).json()), own[1..]);
+    world.crash(0);
+    assert_eq!(ids(world.get(2, "/v1/session/node/n1").json()), [other]);
+    assert_eq!(world.get(2, "/v1/session/node/n").json(), json!([]));
+}

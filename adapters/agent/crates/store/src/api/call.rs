@@ -48,6 +48,11 @@ impl Call<'_> {
         Ok(self.backend.read(what, self.wait, is_stale(params)?).await?)
     }
 
+    /// As [`read`](Self::read), for the sessions of one node.
+    pub(super) async fn sessions_on(&self, params: &Params, node: &str) -> Result<ReadResult, ApiError> {
+        Ok(self.backend.sessions_on(node, self.wait, is_stale(params)?).await?)
+    }
+
     /// As [`read`](Self::read), for entries that may be too many to copy. Also returns the index.
     pub(super) async fn list(&self, params: &Params, what: ReadTarget) -> Result<(u64, Entries), ApiError> {
         Ok(self.backend.list(what, self.wait, is_stale(params)?).await?)

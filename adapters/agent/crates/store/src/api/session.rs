@@ -72,13 +72,13 @@ pub(super) async fn session(call: &Call<'_>, request: &Request) -> Result<Respon
             let found = call.read(&request.params, ReadTarget::Session(id(argument)?)).await?;
             Ok(with_index(found.index, &Vec::<consul::Session>::new()))
         }
-        "info" => list(call, request, ReadTarget::Session(id(argument)?), |_| true).await,
+        "info" => list(call, request, Selection::One(id(argument)?)).await,
         "node" if argument.is_empty() => Err(Response::bad("Missing node name").into()),
         "node" => {
             let node = call.agent.catalog.canonical_name(argument.into());
-            list(call, request, ReadTarget::Sessions, |session| *session.node == *node).await
+            list(call, request, Selection::OnNode(&node)).await
         }
-        _ => list(call, request, ReadTarget::Sessions, |_| true).await,
+        _ => list(call, request, Selection::All).await,
     }
 }
 
@@ -89,25 +89,31 @@ fn id(text: &str) -> Result<SessionId, Response> {
     text.parse().map_err(|_| Response::refused(NO_UUID))
 }
 
-async fn list(
-    call: &Call<'_>,
-    request: &Request,
-    what: ReadTarget,
-    is_selected: impl Fn(&Session) -> bool,
-) -> Result<Response, ApiError> {
+#[derive(Clone, Copy)]
+enum Selection<'a> {
+    One(SessionId),
+    OnNode(&'a str),
+    All,
+}
+
+async fn list(call: &Call<'_>, request: &Request, what: Selection<'_>) -> Result<Response, ApiError> {
     call.caller.on_list(Resource::Session);
     // A lease has no node. It is listed only for who may read all sessions, since its ID is enough to end it.
-    let is_by_id = matches!(what, ReadTarget::Session(_));
+    let is_by_id = matches!(what, Selection::One(_));
     let sees = |it: &Session| {
         call.caller.sees(Resource::Session, if is_by_id { node_of(call, request, it) } else { &it.node })
     };
     // A client that may see no session gets only an index. No session has the nil ID.
     let is_hidden = !is_by_id && hides_all_sessions(call.caller);
-    let what = if is_hidden { ReadTarget::Session(SessionId::from_bytes([0; 16])) } else { what };
-    let found = call.read(&request.params, what).await?;
+    let what = if is_hidden { Selection::One(SessionId::from_bytes([0; 16])) } else { what };
+    let found = match what {
+        Selection::One(id) => call.read(&request.params, ReadTarget::Session(id)).await?,
+        Selection::OnNode(node) => call.sessions_on(&request.params, node).await?,
+        Selection::All => call.read(&request.params, ReadTarget::Sessions).await?,
+    };
     let is_large = found.sessions.len() > bulk::ITEMS;
     let encode = move || {
-        let sessions = found.sessions.iter().filter(|it| sees(it) && is_selected(it));
+        let sessions = found.sessions.iter().filter(|it| sees(it));
         with_index(found.index, &Vec::from_iter(sessions.map(session_json)))
     };
     Ok(mark_hidden(call.caller, &[Resource::Session], b"", bulk::run_if(is_large, encode).await))

@@ -66,6 +66,10 @@ impl Indexes {
         self.nodes.all().cloned().collect()
     }
 
+    pub(super) const fn sessions_by_node(&self) -> &Nodes {
+        &self.nodes
+    }
+
     pub(super) fn has_sessions_on(&self, node: &str) -> bool {
         self.nodes.has_sessions_on(node)
     }
