@@ -127,3 +127,21 @@ fn a_backup_takes_the_place_of_a_store_that_has_lost_all_replicas() {
     cluster.status_is(0, "is available on d");
     assert_eq!(cluster.read_key("x"), "kept");
 }
+
+#[test]
+fn force_leave_right_after_the_crash_of_all_replicas_removes_their_store() {
+    needs!(FULL_RUN);
+    let mut cluster = Replicas::of_three();
+    cluster.write_key("x", "kept");
+    until("the backup is saved", || cluster.command("backup saved").run().code() == 0);
+    cluster.command("restore -data-dir=d saved").succeeds();
+    cluster.start("d", "-store");
+    let members = |cluster: &Replicas| cluster["d"].get("/v1/agent/members").send().json();
+    until("the new host knows the replicas", || members(&cluster)[4].is_object());
+    REPLICAS.iter().for_each(|&name| cluster[name].kill());
+    for name in REPLICAS {
+        cluster["d"].put(&format!("/v1/agent/force-leave/{name}"), "").send().ok();
+    }
+    cluster.status_is(0, "is available on d");
+    assert_eq!(cluster.read_key("x"), "kept");
+}

@@ -6,6 +6,7 @@ mod clients;
 mod crashes;
 mod damage;
 mod divergence;
+mod force_leave;
 mod large;
 mod leaving;
 mod lifecycle;

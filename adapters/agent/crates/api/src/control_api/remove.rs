@@ -65,8 +65,12 @@ pub(crate) async fn run(operator: Operator, request: Request) -> Result<RemovalS
         return Err(OperationError::Invalid("\"name\" is required: specify the member to remove".to_owned()));
     }
     let control = operator.federation.control_of(&operator.control, &request.name);
-    let store_removed = control.store().force_leave(&request.name);
-    match control.remove(request.name.clone(), request.prune).await {
+    let store = control.store();
+    let (announced, is_removed_at_once) = (store.store_on(&request.name), store.force_leave(&request.name));
+    let result = control.remove(request.name.clone(), request.prune).await;
+    // The store of a host that had only just crashed is removed when the host has left.
+    let store_removed = is_removed_at_once || announced.is_some_and(|id| store.is_removed(&id));
+    match result {
         Ok(report) => Ok(RemovalSummary { store_removed, ..report.into() }),
         // Agents remember a store after its host was reaped.
         Err(Error::Command(CommandError::UnknownMember(_))) if store_removed => Ok(RemovalSummary {

@@ -7,6 +7,7 @@ use chrono::{DateTime, Utc};
 use tidings_agent_runtime::env;
 use tidings_core::Status;
 use tidings_replica::Peer;
+use tokio::time::Instant;
 
 use super::context::Context;
 use super::dev::{DevDecision, DevMemory, DevTracking, Place};
@@ -42,8 +43,10 @@ impl Location {
 #[derive(Default)]
 pub(super) struct Tracking {
     pub(super) saved: Saved,
-    /// The host has failed or was named in a `force-leave`, so that its next leave is a forced one.
+    /// The host has failed, so that its next leave is a forced one.
     pub(super) is_leave_forced: bool,
+    /// The members that were not known to be down when this agent ran their `force-leave`, each with that time.
+    pub(super) forced_leaves: BTreeMap<String, Instant>,
     /// The host was last seen with the store, and stays a member when it is stopped: it leaves only on request.
     pub(super) is_leave_explicit: bool,
     /// This agent is leaving, and must not adopt its own store again.

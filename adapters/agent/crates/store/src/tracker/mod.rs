@@ -8,6 +8,7 @@ mod dev;
 mod duplicates;
 mod locate;
 mod memory;
+mod removal;
 mod replicas;
 mod saved;
 mod servers;
@@ -59,6 +60,8 @@ const STARTING_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Interval at which an agent checks what it has published about the contents of its own store, and whether it
 /// has waited long enough for the lock holders of a lost one.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Interval at which an agent checks whether a member has refuted its `force-leave`.
+const REFUTATION_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// How many replicas and spares that have left are remembered. It exceeds the number of voters.
 const LEFT_PEERS_MAX: usize = 16;
@@ -335,21 +338,6 @@ impl StoreTracker {
         })
     }
 
-    /// Applies a `force-leave` of `host` to the store. Unlike the removal of a member, this also works if the host was
-    /// reaped, or is alive without the store. Returns whether a store was removed.
-    pub fn force_leave(&self, host: &str) -> bool {
-        let Some(context) = self.0.context.get() else { return false };
-        let mut tracking = lock(&self.0.tracking);
-        let is_removed = tracking.saved.memory.remove_stores_on(host, &context.cluster());
-        // A host that has just crashed is still alive here. Its store is removed when it has left.
-        tracking.is_leave_forced |= tracking.host() == Some(host);
-        if is_removed {
-            context.log.warn("store", format_args!("The store on {host:?} was removed by force-leave"));
-            self.0.outdated.notify_one();
-        }
-        is_removed
-    }
-
     /// Forgets this agent's own store, which leaves the cluster with it. A replica stops, and its store stays.
     pub async fn leave(&self) {
         let Some(context) = self.0.context.get() else { return };
@@ -461,6 +449,7 @@ impl StoreTracker {
         }
         let next_request = context.servers.refresh(&context.catalog, context.advert().is_some());
         tracking.is_verifying = context.servers.is_pending();
+        tracking.settle_forced_leaves(context);
         let location = tracking.locate(context);
         self.0.saved.send_if_modified(|saved| std::mem::replace(saved, tracking.saved.clone()) != *saved);
         self.0.location.send_if_modified(|known| {
@@ -481,6 +470,7 @@ impl StoreTracker {
         let is_polling =
             memory.keys.is_some() || memory.dev.offer.is_some() || tracking.dev.lost_at.is_some();
         let next_poll = is_polling.then_some(POLL_INTERVAL).or(tracking.claim.as_ref().map(|_| CLAIM_TIME));
-        next_poll.into_iter().chain(next_request).min()
+        let next_check = tracking.awaits_refutation(context).then_some(REFUTATION_POLL_INTERVAL);
+        next_poll.into_iter().chain(next_request).chain(next_check).min()
     }
 }

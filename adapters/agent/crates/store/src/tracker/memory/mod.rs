@@ -238,6 +238,11 @@ impl Memory {
         !ids.is_empty()
     }
 
+    /// Whether any agent has removed this store since it was last used.
+    pub(super) fn is_removed(&self, id: &str, cluster: &Cluster) -> bool {
+        self.removals(cluster).get(id).is_some_and(|last| *last >= self.last_term(cluster, id))
+    }
+
     /// Removes the store that this agent has used, unless a replica of it remains.
     pub(super) fn remove_used(&mut self, cluster: &Cluster) {
         let remains =
