@@ -94,6 +94,26 @@ fn a_lagging_replica_does_not_bring_back_a_revoked_token() {
 }
 
 #[test]
+fn a_replica_that_missed_a_revocation_gives_a_stale_backup_unless_the_down_policy_is_deny() {
+    for (down_policy, alone) in [("extend-cache", 200), ("deny", 500)] {
+        let mut world = replicated_cluster(json!({"access": {"api": true, "down_policy": down_policy}}));
+        let (token, behind) = (world.management_token(), REPLICAS[2]);
+        let backup =
+            |world: &mut World| world.get(behind, &format!("/v1/snapshot?stale&token={}", token.secret));
+        assert_eq!(backup(&mut world).status, 200);
+        world.isolate(&[behind]);
+        world.run(secs(5));
+        world.delete_acl(&token.path);
+        world.run(secs(30));
+        assert_eq!(backup(&mut world).status, alone, "{down_policy}");
+        world.crash_and_restart(behind);
+        assert_eq!(backup(&mut world).status, alone, "{down_policy}");
+        world.heal();
+        world.eventually("the token is rejected", |world| backup(world).status == 403);
+    }
+}
+
+#[test]
 fn saved_tokens_allow_only_discovery() {
     let mut world = cluster(json!({"default_token": ROOT, "enable_script_checks": true}));
     let [web, brief] = ["1h", "1m"].map(|ttl| {
