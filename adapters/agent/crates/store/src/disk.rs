@@ -76,6 +76,8 @@ impl Disk {
     /// It cannot be used.
     pub(super) fn open(dir: &Path, lock: Arc<Flock<File>>, now: Time) -> Result<OpenedLog, LogError> {
         let path = dir.join(LOG);
+        // The leftover of an interrupted compaction may hold the space that deletes need.
+        let _ = fs::remove_file(compaction_path(&path));
         let bytes = match fs::read(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             read => read.map_err(|error| FileError::new("open", &path, error))?,
@@ -157,16 +159,12 @@ impl Disk {
 
     /// See [`Space::capacity`]. Blocks.
     pub(super) fn capacity(&self) -> Option<u64> {
-        env::disk_capacity(self.path.parent()?, &[self.path.clone(), self.compaction_path()])
+        env::disk_capacity(self.path.parent()?, &[self.path.clone(), compaction_path(&self.path)])
     }
 
     pub(super) fn space(&self, capacity: u64, data: u64) -> Space {
         let snapshot = self.compacted_len.min(self.len);
         Space { capacity, snapshot, log: self.len - snapshot, data }
-    }
-
-    fn compaction_path(&self) -> PathBuf {
-        self.path.with_extension("log.new")
     }
 
     /// Whether compaction would halve the log, and so free space on a full disk.
@@ -179,7 +177,7 @@ impl Disk {
     pub(super) fn begin_compaction(&mut self) -> Compaction {
         // If it fails, the log must grow again before the next attempt.
         self.compacted_len = self.len;
-        Compaction { old: self.path.clone(), path: self.compaction_path(), file: None, seen: self.len }
+        Compaction { old: self.path.clone(), path: compaction_path(&self.path), file: None, seen: self.len }
     }
 
     /// Bytes that the compaction has yet to copy.
@@ -215,6 +213,10 @@ pub fn repair(dir: &Path, lock: Arc<Flock<File>>, log: &Log) -> Result<(), LogEr
         log.write(level, "store", format_args!("{message}"));
     }
     Ok(())
+}
+
+fn compaction_path(log: &Path) -> PathBuf {
+    log.with_extension("log.new")
 }
 
 fn unreadable(fault: &Fault) -> String {

@@ -7,14 +7,17 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 
 use tidings_agent_runtime::util::mutex::lock;
-use tidings_core::store::{Commit, Condition, Entry, Operation, Session, Store};
+use tidings_core::store::{Commit, Condition, Entry, Operation, RESERVED, Session, Store};
 use tidings_replica::{Room, Size};
 
 use super::acl_keys;
+use super::backup::QUERIES_VERSION;
 use super::types::StoreError;
 
 /// The last part of the key in which a lock with several holders lists them.
 pub(super) const HOLDERS: &[u8] = b".lock";
+/// Small records that every change to ACLs or prepared queries rewrites, even a delete. They must not get it rejected.
+const BOOKKEEPING: [&[u8]; 3] = [acl_keys::STATE, acl_keys::REVISION, QUERIES_VERSION];
 /// Sessions and locks may exceed the limit by a sixteenth, or by this many bytes if that is more.
 const LOCK_RESERVE_MIN: u64 = 256 << 10;
 
@@ -62,7 +65,8 @@ impl Quota {
             if let Operation::Put { key, value, condition, .. } = operation {
                 written += Store::entry_size(key, value);
                 may_use_reserve &= matches!(condition, Condition::Lock(_) | Condition::Unlock(_))
-                    || key.rsplit(|byte| *byte == b'/').next() == Some(HOLDERS);
+                    || key.rsplit(|byte| *byte == b'/').next() == Some(HOLDERS)
+                    || BOOKKEEPING.contains(&&key[..]);
             }
         }
         // A full store must still be able to revoke a token.
@@ -153,19 +157,30 @@ fn require_free(needed: u64, room: Room) -> Result<(), StoreError> {
     )))
 }
 
-/// An upper bound of the bytes that a transaction adds to the store.
+/// An upper bound of the bytes that a transaction adds to the store, apart from [`BOOKKEEPING`].
 fn growth(store: &Store, operations: &[Operation]) -> u64 {
-    let mut sizes = BTreeMap::new();
+    let (mut sizes, mut trees) = (BTreeMap::new(), Vec::new());
     for operation in operations {
         match operation {
-            Operation::Put { key, value, .. } => sizes.insert(key, Store::entry_size(key, value)),
-            Operation::Delete { key, .. } => sizes.insert(key, 0),
-            _ => None,
-        };
+            Operation::Put { key, .. } if BOOKKEEPING.contains(&&key[..]) => {}
+            Operation::Put { key, value, .. } => _ = sizes.insert(key, Store::entry_size(key, value)),
+            Operation::Delete { key, .. } => _ = sizes.insert(key, 0),
+            Operation::DeleteTree { prefix } => trees.push(&prefix[..]),
+            _ => {}
+        }
     }
-    let before = sizes
-        .keys()
-        .filter_map(|key| store.get(key))
-        .map(|entry| Store::entry_size(&entry.key, &entry.value));
-    sizes.values().sum::<u64>().saturating_sub(before.sum())
+    // No entry may count twice.
+    trees.sort_unstable();
+    trees.dedup_by(|inner, outer| inner.starts_with(outer));
+    let in_trees = trees.into_iter().flat_map(|prefix| store.with_prefix(prefix));
+    let in_trees =
+        in_trees.filter(|entry| !entry.key.starts_with(RESERVED) && !sizes.contains_key(&entry.key));
+    let mut removed = sizes.keys().filter_map(|key| store.get(key)).chain(in_trees);
+    let mut added: u64 = sizes.values().sum();
+    while added > 0
+        && let Some(entry) = removed.next()
+    {
+        added = added.saturating_sub(Store::entry_size(&entry.key, &entry.value));
+    }
+    added
 }

@@ -2,6 +2,7 @@
 
 mod caching;
 mod doctor;
+mod full_store;
 mod lifecycle;
 mod logins;
 mod mixed_settings;

@@ -86,6 +86,16 @@ fn replicas_without_room_to_compact_start_and_can_be_emptied() {
 }
 
 #[test]
+fn an_interrupted_compaction_leaves_no_file_that_takes_the_room_for_deletes() {
+    let mut world = single::cluster();
+    world.crash(0);
+    world.disk(0, |disk| std::fs::write(disk.dir.join("store.log.new"), vec![0; 100_000]).unwrap());
+    world.come_back(0);
+    assert_eq!(world.value(0, "x"), "1");
+    assert!(world.disk(0, |disk| disk.used()) < 100_000);
+}
+
+#[test]
 fn one_full_follower_does_not_block_writes() {
     let (mut world, client) = with_client(1);
     limit_disks(&mut world, &[2], CAPACITY / 4);
