@@ -10,8 +10,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use chrono::{DateTime, Utc};
-use tidings_agent_runtime::env;
+use tidings_agent_runtime::util::moment::Moment;
 use tidings_agent_runtime::util::mutex::lock;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout, timeout_at};
@@ -82,7 +81,7 @@ pub struct Contents {
     pub tokens: Vec<(Hash, Arc<CachedToken>)>,
     /// The IDs of revoked tokens that a replica may still have.
     pub revoked: Vec<String>,
-    pub confirmed_at: Option<DateTime<Utc>>,
+    pub confirmed_at: Option<Moment>,
 }
 
 struct Outage {
@@ -123,7 +122,7 @@ struct State {
     /// Saved tokens count only once the store has failed to respond.
     has_had_outage: bool,
     /// When a leader last responded. Before that, when the agent first asked.
-    confirmed_at: Option<DateTime<Utc>>,
+    confirmed_at: Option<Moment>,
     version: Version,
 }
 
@@ -178,7 +177,7 @@ impl TokenCache {
 
     /// The time since a leader last confirmed the cached tokens.
     pub fn age(&self) -> Duration {
-        lock(&self.state).confirmed_at.and_then(|at| (env::now() - at).to_std().ok()).unwrap_or_default()
+        lock(&self.state).confirmed_at.map_or(Duration::ZERO, Moment::elapsed)
     }
 
     /// The store's index of the latest change that has been applied.
@@ -285,7 +284,7 @@ impl TokenCache {
         let is_from_leader = update.scope == Scope::Full;
         state.index = update.index;
         if is_from_leader {
-            (state.outage, state.confirmed_at) = (None, Some(env::now()));
+            (state.outage, state.confirmed_at) = (None, Some(Moment::now()));
             state.revoked_earlier.clear();
         }
         if update.may_affect_all || update.has_new_secrets {
@@ -327,7 +326,7 @@ impl TokenCache {
         let state = &mut *lock(&self.state);
         let since = state.outage.as_ref().map_or_else(Instant::now, |it| it.since);
         state.outage = Some(Outage { reason, since, is_retrying });
-        state.confirmed_at.get_or_insert_with(env::now);
+        state.confirmed_at.get_or_insert_with(Moment::now);
         if !std::mem::replace(&mut state.has_had_outage, true) {
             // Wakes the requests for which a saved token may be enough.
             let is_saved =

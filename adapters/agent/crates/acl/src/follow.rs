@@ -16,6 +16,7 @@ use tidings_agent_access::{
     management_rules, rules,
 };
 use tidings_agent_runtime::threads::bulk;
+use tidings_agent_runtime::util::moment::Moment;
 use tidings_agent_runtime::util::mutex::lock;
 use tidings_agent_runtime::{env, task, version};
 use tidings_agent_store::request::{TOKEN_CHANGES, TOKENS};
@@ -301,6 +302,7 @@ impl Follower<'_> {
         let position = &mut *lock(self.position);
         position.store = self.shared.store.context().tracker.location().id.or(position.store.take());
         (position.index, position.seen_at) = (reply.index.max(reply.state_index), env::now().timestamp());
+        position.seen = Some(Moment::now());
         position.allows_by_default = reply.conditions.allows_by_default;
         self.revision = Some(reply.revision.clone());
     }

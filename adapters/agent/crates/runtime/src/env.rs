@@ -1,4 +1,4 @@
-//! What the agent takes from its machine, besides tokio's timers: the wall clock, randomness, threads and the network.
+//! What the agent takes from its machine, besides tokio's timers: clocks, randomness, threads and the network.
 //!
 //! The simulation in `tests/simulation` replaces all of these, so code that bypasses this module keeps a seed from
 //! replaying. The hooks exist only with the `simulation` feature.
@@ -6,6 +6,7 @@
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 use tidings_core::Config;
@@ -29,9 +30,16 @@ pub fn is_simulated() -> bool {
     false
 }
 
+/// The wall clock, which may be stepped. Measure ages with a [`Moment`](crate::util::moment::Moment) instead.
 pub fn now() -> DateTime<Utc> {
     simulated!(process => process.wall_clock());
     std::time::SystemTime::now().into()
+}
+
+/// A monotonic clock that keeps running while the host is suspended.
+pub(crate) fn time_since_boot() -> Duration {
+    simulated!(process => process.time_since_boot());
+    crate::os::time_since_boot().expect("every supported system has this clock")
 }
 
 /// Cryptographically secure random bytes.

@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io;
 use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 use tidings_core::Config;
@@ -19,6 +20,7 @@ pub static FIND_MACHINE: OnceLock<FindMachine> = OnceLock::new();
 /// Replaces the functions of the `env` module.
 pub trait Machine: Send + Sync {
     fn wall_clock(&self) -> DateTime<Utc>;
+    fn time_since_boot(&self) -> Duration;
     fn random(&self) -> u64;
     fn before_write(&self, bytes: usize, appended_to: Option<&File>) -> io::Result<()>;
     fn disk_capacity(&self) -> Option<u64>;

@@ -55,6 +55,17 @@ fn rotation_deletes_only_finished_files_of_tidings() {
 }
 
 #[test]
+fn rotation_keeps_the_latest_files_after_the_clock_has_gone_back() {
+    let logs = tempfile::tempdir().unwrap();
+    let future = logs.path().join("agent-9000000000000000000.log");
+    fs::write(&future, "Tidings started this log file\n").unwrap();
+    let path = logs.path().join("agent.log");
+    agent_with(&json!({ "log_file": path, "log_rotate_bytes": 1, "log_rotate_max_files": 1 })).stop("TERM");
+    assert!(!future.exists());
+    newest(logs.path(), "agent-", "shutdown complete");
+}
+
+#[test]
 fn a_failed_start_is_in_the_file_in_the_format_of_the_log() {
     let dir = tempfile::tempdir().unwrap();
     let agent = Agent::named("alpha").without("-http-addr").flags("-log-file=agent -log-json -encrypt=wrong");

@@ -1,6 +1,7 @@
 //! ACLs in the store.
 
 mod caching;
+mod clocks;
 mod doctor;
 mod full_store;
 mod lifecycle;

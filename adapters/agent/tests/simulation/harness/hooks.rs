@@ -84,7 +84,12 @@ pub(super) fn adopt<T: Send + 'static>(future: BoxFuture<'static, T>) -> BoxFutu
 
 impl Machine for Process {
     fn wall_clock(&self) -> DateTime<Utc> {
-        DateTime::UNIX_EPOCH + Duration::from_millis(EPOCH_MILLIS) + self.shared.now()
+        let step = lock(&self.clock).step;
+        DateTime::UNIX_EPOCH + Duration::from_millis(EPOCH_MILLIS) + self.time_since_boot() + step
+    }
+
+    fn time_since_boot(&self) -> Duration {
+        self.shared.now() + lock(&self.clock).suspended
     }
 
     fn random(&self) -> u64 {

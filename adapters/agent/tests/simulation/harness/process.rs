@@ -13,6 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
+use chrono::TimeDelta;
 use tidings_agent_runtime::util::mutex::lock;
 use tidings_replica::{BoxFuture, ProposalFate, Replica};
 use tidings_sim::SeededRng;
@@ -71,9 +72,19 @@ impl Shared {
     }
 }
 
+/// How the clocks that a host's agent reads through `env` differ from the run's. Its gossip driver does not see this.
+#[derive(Default)]
+pub(super) struct Clock {
+    /// Applies only to the wall clock.
+    pub(super) step: TimeDelta,
+    /// Time that the host's timers have missed.
+    pub(super) suspended: Duration,
+}
+
 pub(crate) struct Process {
     pub(super) shared: Shared,
     pub(super) disk: Arc<Mutex<Disk>>,
+    pub(super) clock: Arc<Mutex<Clock>>,
     pub(super) runtime: OnceLock<tokio::runtime::Handle>,
     pub(super) replica: Mutex<Option<Replica>>,
     /// Set once the agent accepts clients.
@@ -93,10 +104,10 @@ struct Scheduler {
 }
 
 impl Process {
-    pub(super) fn new(shared: Shared, disk: Arc<Mutex<Disk>>) -> Arc<Process> {
+    pub(super) fn new(shared: Shared, disk: Arc<Mutex<Disk>>, clock: Arc<Mutex<Clock>>) -> Arc<Process> {
         super::hooks::install();
         let (runtime, replica, clients, skips_write, scheduler) = Default::default();
-        Arc::new(Process { shared, disk, runtime, replica, clients, skips_write, scheduler })
+        Arc::new(Process { shared, disk, clock, runtime, replica, clients, skips_write, scheduler })
     }
 
     /// The process whose task is running on this thread.

@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use chrono::TimeDelta;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tidings_agent_daemon::agent::signals::AgentSignal;
@@ -20,7 +21,7 @@ use super::agreement::Oracle;
 use super::disk::Disk;
 use super::hooks::Bug;
 use super::images::Recorder;
-use super::process::{Process, Shared, State};
+use super::process::{Clock, Process, Shared, State};
 use super::{millis, secs};
 
 /// All hosts advance by this much in turn.
@@ -49,6 +50,7 @@ pub(crate) struct Host {
     pub(crate) config: Value,
     pub(super) ip: IpAddr,
     disk: Arc<Mutex<Disk>>,
+    clock: Arc<Mutex<Clock>>,
     launch: Rc<Cell<Option<Launch>>>,
     running: Option<(mpsc::UnboundedSender<AgentSignal>, mpsc::Receiver<Line>)>,
     /// The machine is gone for good.
@@ -69,7 +71,7 @@ impl World {
         let state =
             State { now, rng, bug, processes, fates, disk_steps, crash_at_step, digest, polls, panics };
         let shared = Shared(Arc::new(Mutex::new(state)));
-        let clients = Process::new(shared.clone(), Arc::default());
+        let clients = Process::new(shared.clone(), Arc::default(), Arc::default());
         let process = Arc::clone(&clients);
         sim.host("clients", move || {
             let running = Arc::clone(&process).run(std::future::pending());
@@ -105,6 +107,7 @@ impl World {
             config,
             ip,
             disk,
+            clock: Arc::default(),
             launch,
             running: None,
             is_retired: false,
@@ -178,7 +181,7 @@ impl World {
             return;
         }
         let (flags, host) = (self.write_config(index), &mut self.hosts[index]);
-        let process = Process::new(self.shared.clone(), Arc::clone(&host.disk));
+        let process = Process::new(self.shared.clone(), Arc::clone(&host.disk), Arc::clone(&host.clock));
         let (log, (sender, signals)) = (Log::new(Level::Info, None), mpsc::unbounded_channel());
         host.running = Some((sender, log.subscribe(Level::Info, "simulation".to_owned()).live));
         self.shared.lock().processes[index] = Some(Arc::clone(&process));
@@ -257,6 +260,16 @@ impl World {
             }
         };
         drop(self.shared.process(host).map(|process| process.spawn(drift)));
+    }
+
+    /// Sets the host's wall clock forward or back. The step survives a restart.
+    pub(crate) fn step_clock(&self, host: usize, seconds: i64) {
+        lock(&self.hosts[host].clock).step += TimeDelta::seconds(seconds);
+    }
+
+    /// Lets time pass on this host that its timers do not count, as if it had been suspended.
+    pub(crate) fn suspend(&self, host: usize, time: Duration) {
+        lock(&self.hosts[host].clock).suspended += time;
     }
 
     pub(crate) fn disk<T>(&self, host: usize, access: impl FnOnce(&mut Disk) -> T) -> T {

@@ -7,12 +7,13 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use chrono::DateTime;
+use chrono::{DateTime, TimeDelta};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use tidings_agent_access::cache::{CachedToken, Contents};
 use tidings_agent_access::{Hash, Level, Resource, Rights, Rule, Scope, sha256};
 use tidings_agent_runtime::env;
+use tidings_agent_runtime::util::moment::Moment;
 use tidings_agent_web::response::written;
 
 use super::token_spec;
@@ -52,6 +53,9 @@ pub(super) struct Position {
     pub(super) index: u64,
     /// In Unix seconds, or 0 if it has seen none.
     pub(super) seen_at: i64,
+    /// The same time on the monotonic clock.
+    #[serde(skip)]
+    pub(super) seen: Option<Moment>,
     /// The tokens' rules include those of the default policy "allow".
     pub(super) allows_by_default: bool,
 }
@@ -63,9 +67,11 @@ impl Position {
 
     /// Checks that tokens from this state may be used now. `store` is the one that the cluster uses, if that is known.
     pub(super) fn check(&self, store: Option<&str>) -> Result<(), Unusable> {
+        // A step back must not extend the life of the tokens. A step forward may reveal how long the host was down.
+        let elapsed = self.seen.map_or(0, |it| it.elapsed().as_secs() as i64);
         match env::now().timestamp().saturating_sub(self.seen_at) {
             _ if store.is_some() && store != self.store.as_deref() => Err(Unusable::Foreign),
-            age if age > AGE_MAX_DAYS * 24 * 3600 => Err(Unusable::TooOld),
+            age if age.max(elapsed) > AGE_MAX_DAYS * 24 * 3600 => Err(Unusable::TooOld),
             age if age < -CLOCK_ERROR_MAX => Err(Unusable::FromFuture),
             _ => Ok(()),
         }
@@ -103,6 +109,12 @@ pub(super) struct Saved {
     rules: Vec<Vec<SavedRule>>,
 }
 
+/// A saved time that is in the future has an unknown age, which must not pass for a recent one.
+fn moment_of(unix_seconds: i64) -> Option<Moment> {
+    let known = Moment::from_wall_clock(DateTime::from_timestamp(unix_seconds, 0)?);
+    Some(known.unwrap_or_else(|| Moment::ago(TimeDelta::seconds(CLOCK_ERROR_MAX))))
+}
+
 fn checksum(json: &[u8]) -> String {
     STANDARD.encode(sha256(&[json]))
 }
@@ -137,14 +149,17 @@ impl Saved {
             tokens.push(token);
             rules.extend(new_rules);
         }
-        let (revoked, confirmed_at) = (contents.revoked, contents.confirmed_at.map(|it| it.timestamp()));
+        let (revoked, confirmed_at) =
+            (contents.revoked, contents.confirmed_at.map(|it| it.to_wall_clock().timestamp()));
         let json = written(&Saved { format: FORMAT, owner, position, confirmed_at, revoked, tokens, rules });
         [checksum(&json).as_bytes(), b"\n", &json].concat()
     }
 
     pub(super) fn decode(text: &str) -> Option<Saved> {
         let (_, json) = text.split_once('\n').filter(|(sum, json)| *sum == checksum(json.as_bytes()))?;
-        serde_json::from_str::<Saved>(json).ok().filter(|it| it.format == FORMAT)
+        let mut saved = serde_json::from_str::<Saved>(json).ok().filter(|it| it.format == FORMAT)?;
+        saved.position.seen = moment_of(saved.position.seen_at);
+        Some(saved)
     }
 
     pub(super) fn into_contents(self, compiler: &mut Compiler) -> Option<Contents> {
@@ -158,7 +173,7 @@ impl Saved {
             let token = CachedToken::new(id, spec, rights.get(rules)?.clone(), Vec::new(), false);
             Some((hash, Arc::new(token.limited_to(Scope::Discovery))))
         });
-        let confirmed_at = self.confirmed_at.and_then(|it| DateTime::from_timestamp(it, 0));
+        let confirmed_at = self.confirmed_at.and_then(moment_of);
         Some(Contents { tokens: tokens.collect::<Option<_>>()?, revoked: self.revoked, confirmed_at })
     }
 }
@@ -178,12 +193,13 @@ mod tests {
     fn format_1_is_read_completely() {
         let json = r#"{"format":1,"owner":{"node_id":"n","datacenter":"dc1","cluster":""},
             "position":{"store":"s","index":7,"seen_at":1800000000,"allows_by_default":false},
-            "confirmed_at":1800000000,"revoked":["old"],
+            "confirmed_at":1700000000,"revoked":["old"],
             "tokens":[{"hash":"v1:0000000000000000000000000000000000000000000000000000000000000000",
                 "id":"id","expires":"2020-01-01T00:00:00Z","rules":0}],
             "rules":[[["service",true,"","write"],["service",false,"db","deny"]]]}"#;
         let Contents { tokens, revoked, confirmed_at } = read_unchecked(json).unwrap();
-        assert_eq!((revoked, confirmed_at.unwrap().timestamp()), (vec!["old".to_owned()], 1_800_000_000));
+        assert_eq!(revoked, ["old"]);
+        assert!(confirmed_at.unwrap().to_wall_clock().timestamp().abs_diff(1_700_000_000) <= 1);
         let [(hash, cached)] = &tokens[..] else { panic!("expected one token") };
         assert_eq!((*hash, &*cached.id, cached.token.has_expired()), (Hash::ANONYMOUS, "id", true));
         let may_write =

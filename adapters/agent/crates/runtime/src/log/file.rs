@@ -138,7 +138,9 @@ impl<O: Output> LogFile<O> {
             .filter_map(|entry| Some((timestamp(&entry.path())?, entry.path())))
             .filter(|(_, path)| is_finished_file_of_ours(path))
             .collect();
-        old.sort_unstable();
+        // A file from the future was written before the clock was set back.
+        let now = unix_time::now().as_nanos();
+        old.sort_unstable_by_key(|(time, _)| (*time <= now, *time));
         for (_, path) in old.iter().rev().skip(kept_max) {
             // The next rotation tries again.
             let _ = fs::remove_file(path);

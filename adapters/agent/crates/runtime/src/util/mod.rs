@@ -9,6 +9,7 @@ pub mod help_text;
 pub mod hostname;
 pub mod listen;
 pub mod masked_url;
+pub mod moment;
 pub mod mutex;
 pub mod output;
 pub mod socket;

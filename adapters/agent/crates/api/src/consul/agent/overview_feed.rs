@@ -92,7 +92,7 @@ struct Overview<'a> {
 
 /// The current index, and the response for a client at `known`.
 async fn encode(api: &ConsulApi, caller: &Caller, known: u64) -> (u64, Arc<EncodedJson>) {
-    let mut update = api.history.read(unix_time::millis(), known);
+    let mut update = api.history.read(known);
     update.retain_visible(caller);
     // After reading the history, so that the catalog has every change up to that index.
     // A separate task never holds the catalog's lock while this request waits for its turn.

@@ -13,7 +13,9 @@ use std::time::Duration;
 
 use serde::Serialize;
 use tidings_agent_access::Caller;
+use tidings_agent_runtime::util::moment::Moment;
 use tidings_agent_runtime::util::mutex::lock;
+use tidings_agent_runtime::util::unix_time;
 use tidings_core::registry::record::Kind;
 use tidings_core::registry::service::Text;
 use tokio::sync::watch;
@@ -88,6 +90,8 @@ struct Inner {
     queues: Mutex<Queues>,
     /// Grows with each entry and change.
     index: watch::Sender<u64>,
+    /// The start, in Unix milliseconds and on the monotonic clock.
+    started: (u64, Moment),
 }
 
 struct Queues {
@@ -103,7 +107,14 @@ impl History {
             entries: KINDS.map(|(_, entries_max)| BoundedQueue::new(start, entries_max, BYTES_MAX)),
             changes: BoundedQueue::new(start, CHANGES_MAX, BYTES_MAX),
         };
-        History(Arc::new(Inner { queues: Mutex::new(queues), index: watch::Sender::new(start.index) }))
+        let (index, started) = (watch::Sender::new(start.index), (now, Moment::now()));
+        History(Arc::new(Inner { queues: Mutex::new(queues), index, started }))
+    }
+
+    /// The time for stamps: Unix milliseconds, as if the wall clock had not been stepped since the start.
+    fn now(&self) -> u64 {
+        let (millis, moment) = self.0.started;
+        millis + moment.elapsed().as_millis() as u64
     }
 
     pub(super) fn index(&self) -> u64 {
@@ -139,8 +150,18 @@ impl History {
         );
     }
 
-    /// What a client that has read up to `known` lacks.
-    pub(super) fn read(&self, now: u64, known: u64) -> Update {
+    /// What a client that has read up to `known` lacks, dated by the wall clock as it is set now.
+    pub(super) fn read(&self, known: u64) -> Update {
+        let now = self.now();
+        // Whole seconds, so that an entry has the same time in every response.
+        let step = (unix_time::millis() as i64 - now as i64 + 500).div_euclid(1000) * 1000;
+        let mut update = self.read_at(now, known);
+        let times = update.entries.iter_mut().map(|it| &mut it.time).chain(update.since.values_mut());
+        times.for_each(|time| *time = time.saturating_add_signed(step));
+        update
+    }
+
+    fn read_at(&self, now: u64, known: u64) -> Update {
         let mut queues = lock(&self.0.queues);
         let index = self.index();
         let changes = (queues.changes.complete_after().index..=index)
@@ -181,14 +202,27 @@ mod tests {
             let join = MemberChange { node: name.clone(), ..MemberChange::default() };
             history.add_entry(HOUR + 2 + n, Entry::Join(join));
         }
-        let update = history.read(2 * HOUR, 0);
+        let update = history.read_at(2 * HOUR, 0);
         assert_eq!(update.entries[0].entry, failure);
         assert!(update.entries.iter().map(|it| it.entry.bytes()).sum::<usize>() <= 2 * BYTES_MAX);
         assert_eq!((update.since["member"], update.since["event"]), (HOUR, HOUR + 5001 - 512));
 
-        let later = history.read(2 * HOUR + 2, 0);
+        let later = history.read_at(2 * HOUR + 2, 0);
         assert!(later.entries.iter().all(|it| it.entry != failure));
         assert_eq!(later.since["member"], HOUR + 2);
+    }
+
+    #[test]
+    fn entries_keep_their_age_when_the_clock_is_stepped() {
+        let now = unix_time::millis();
+        for start in [now - 24 * HOUR, now + 24 * HOUR] {
+            let history = History::new(start);
+            history.add_entry(history.now(), Entry::Member(MemberChange::default()));
+            let update = history.read(0);
+            for time in [update.entries[0].time, update.since["member"]] {
+                assert!(time.abs_diff(now) < 60_000, "{time} is not near {now}");
+            }
+        }
     }
 
     #[test]
@@ -205,7 +239,7 @@ mod tests {
         for (known, expected) in
             [(0, None), (start, None), (start + 1, Some(CHANGES_MAX)), (last, Some(0)), (last + 1, None)]
         {
-            assert_eq!(history.read(HOUR, known).changes.map(|all| all.len()), expected, "{known}");
+            assert_eq!(history.read_at(HOUR, known).changes.map(|all| all.len()), expected, "{known}");
         }
     }
 }

@@ -7,7 +7,6 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use tidings_agent_runtime::util::unix_time;
 use tidings_core::registry::RegistryView;
 use tidings_core::registry::catalog::CatalogEntry;
 use tidings_core::registry::check::Health;
@@ -88,7 +87,7 @@ impl Recorder {
             Event::Query(query) => Entry::Query(Message::new(&query.name, &query.source, &query.payload)),
             _ => return,
         };
-        self.history.add_entry(unix_time::millis(), entry);
+        self.history.add_entry(self.history.now(), entry);
     }
 
     fn on_decision(&mut self, decision: &Decision) {
@@ -135,7 +134,7 @@ impl Recorder {
         }
         if from != to || old.map(Member::identity) != new.map(Member::identity) {
             self.history.add_change(
-                unix_time::millis(),
+                self.history.now(),
                 Change { node: name.clone(), kind: Kind::Node, id: "".into(), service: "".into() },
             );
         }
@@ -157,14 +156,14 @@ impl Recorder {
         let Suspicion { by, port_closed } = suspicion.clone();
         let change = MemberChange { node: name.to_owned(), from, to, by, port_closed };
         let entry = if from.is_none() { Entry::Join(change) } else { Entry::Member(change) };
-        self.history.add_entry(unix_time::millis(), entry);
+        self.history.add_entry(self.history.now(), entry);
     }
 
     fn on_record(&self, old: Option<&Record>, new: Option<&Record>) {
         if let Some(key) = new.or(old).map(Record::key).filter(|key| key.is_version()) {
             let change =
                 Change { node: key.owner.clone(), kind: Kind::Node, id: "".into(), service: "".into() };
-            self.history.add_change(unix_time::millis(), change);
+            self.history.add_change(self.history.now(), change);
         }
         let Some(key) = new.or(old).map(Record::key).filter(|key| !key.is_property()) else { return };
         // An ID may pass from one service to another, and clients may see only one of the two.
@@ -173,12 +172,12 @@ impl Recorder {
         services.resize(services.len().max(1), "".into());
         for service in services {
             self.history.add_change(
-                unix_time::millis(),
+                self.history.now(),
                 Change { node: key.node.clone(), kind: key.kind, id: key.id.clone(), service },
             );
         }
         if let Some(change) = [new, old].into_iter().flatten().find_map(placeholder_change) {
-            self.history.add_change(unix_time::millis(), change);
+            self.history.add_change(self.history.now(), change);
         }
         let (old, new) = (old.and_then(Record::check), new.and_then(Record::check));
         let (from, to) = (old.map(check_state), new.map(check_state));
@@ -195,6 +194,6 @@ impl Recorder {
             to,
             output: excerpt(if to == Some("maintenance") { &check.notes } else { &check.output }),
         };
-        self.history.add_entry(unix_time::millis(), Entry::Check(change));
+        self.history.add_entry(self.history.now(), Entry::Check(change));
     }
 }
