@@ -47,6 +47,16 @@ pub(crate) fn is_allowed() -> bool {
     shell(probe).under(UNSHARE.into_iter().chain(["--map-root-user"])).works()
 }
 
+/// Whether this process has its own mounts. Otherwise, it runs the calling test again in a process that has.
+pub(crate) fn enter() -> bool {
+    if is_inside() {
+        hosts(&[]);
+    } else {
+        assert!(passes_inside(std::thread::current().name().unwrap(), 0));
+    }
+    is_inside()
+}
+
 /// Runs a test of this program again, within namespaces and with one seed, and prints its output.
 pub(crate) fn passes_inside(test: &str, seed: u64) -> bool {
     passes(unshare().arg("--map-root-user").env("TIDINGS_FAULT_SEEDS", seed.to_string()), test)

@@ -5,6 +5,7 @@ mod files;
 mod helpers;
 mod recovery;
 mod scheduled;
+mod small_disk;
 
 use std::fs;
 use std::io::{Read as _, Write as _};

@@ -12,16 +12,6 @@ use crate::support::{Agent, Http as _, Response, needs, sandbox, shell};
 
 const DATA: &str = "-data-dir=disk/data";
 
-/// Whether this process has its own mounts. Otherwise, it runs the test again in a process that has.
-fn is_in_sandbox() -> bool {
-    if sandbox::is_inside() {
-        sandbox::hosts(&[]);
-    } else {
-        assert!(sandbox::passes_inside(std::thread::current().name().unwrap(), 0));
-    }
-    sandbox::is_inside()
-}
-
 fn register(host: &Agent, id: &str) -> Response {
     let service =
         json!({"Name": "web", "ID": id, "Check": {"CheckID": id, "TTL": "10m", "Status": "passing"}});
@@ -57,7 +47,7 @@ fn is_failing(host: &Agent) -> bool {
 #[test]
 fn a_full_disk_loses_no_removal_even_if_another_program_takes_all_freed_space() {
     needs!(SANDBOX, FULL_RUN);
-    if !is_in_sandbox() {
+    if !sandbox::enter() {
         return;
     }
     let mut host = Agent::named("a").fixed_addresses().arg(DATA).build();
@@ -89,7 +79,7 @@ fn a_full_disk_loses_no_removal_even_if_another_program_takes_all_freed_space() 
 #[test]
 fn peers_supply_what_a_read_only_disk_has_lost() {
     needs!(SANDBOX);
-    if !is_in_sandbox() {
+    if !sandbox::enter() {
         return;
     }
     let peer = Agent::named("peer").fixed_addresses().start();

@@ -9,6 +9,8 @@ use tidings_tokio::Handle;
 
 /// Its value is a Unix time in seconds.
 const PROPERTY: &str = "tidings.backup";
+/// Seconds by which another member's clock may be ahead.
+const CLOCK_ERROR_MAX: u64 = 3600;
 
 /// Records that this agent has just served a backup.
 pub(crate) async fn record(node: &Handle, log: &Log) {
@@ -17,8 +19,15 @@ pub(crate) async fn record(node: &Handle, log: &Log) {
     }
 }
 
-/// The Unix time in seconds of the latest backup that any member has recorded.
-pub(crate) fn time(node: &Handle) -> Option<u64> {
+/// The Unix times in seconds that members have recorded, each by its own clock.
+pub(super) fn times(node: &Handle) -> Vec<u64> {
     let (members, registry) = (node.view(), node.registry());
-    members.iter().filter_map(|member| registry.property(member.name(), PROPERTY)?.parse().ok()).max()
+    members.iter().filter_map(|member| registry.property(member.name(), PROPERTY)?.parse().ok()).collect()
+}
+
+/// The Unix time in seconds of the latest backup. A time in the future is ignored, because it would hide that backups
+/// have stopped.
+pub(crate) fn time(node: &Handle) -> Option<u64> {
+    let latest = unix_time::now().as_secs() + CLOCK_ERROR_MAX;
+    times(node).into_iter().filter(|time| *time <= latest).max()
 }

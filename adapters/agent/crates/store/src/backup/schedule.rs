@@ -11,6 +11,7 @@ use std::time::Duration;
 use thiserror::Error;
 use tidings_agent_runtime::log::Log;
 use tidings_agent_runtime::util::errors::FileError;
+use tidings_agent_runtime::util::moment::Moment;
 use tidings_agent_runtime::util::mutex::lock;
 use tidings_agent_runtime::util::{duration, uuid};
 use tidings_agent_runtime::{env, task};
@@ -21,6 +22,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::encode::{measure, state_parts};
 use super::last;
 use super::series::{self, SaveError, Series};
+use crate::reads::Entries;
 use crate::tracker::{StoreState, StoreTracker};
 use crate::types::offload;
 use crate::{StoreBackend, StoreError};
@@ -46,6 +48,8 @@ enum BackupError {
     File(#[from] FileError),
     #[error(transparent)]
     Save(#[from] SaveError),
+    #[error("{0}, and deleting older backups would not make enough room")]
+    NoRoom(SaveError),
     #[error("{0}")]
     Restoring(String),
     #[error("the store was replaced during the backup")]
@@ -58,11 +62,21 @@ enum BackupError {
     Overdue,
 }
 
+/// Backups work, but older ones are deleted early to make room.
+#[derive(Clone, Debug, Error)]
+#[error("{} has room for only {kept} backups, but backup_keep is {keep}", dir.display())]
+struct Shortage {
+    dir: PathBuf,
+    kept: usize,
+    keep: usize,
+}
+
 /// The settings and the state of this agent's scheduled backups.
 #[derive(Default)]
 pub struct Backups {
     config: watch::Sender<Option<BackupConfig>>,
     problem: Mutex<Option<String>>,
+    shortage: Mutex<Option<Shortage>>,
 }
 
 impl Backups {
@@ -74,6 +88,11 @@ impl Backups {
     /// Why backups are failing, if they are.
     pub fn problem(&self) -> Option<String> {
         lock(&self.problem).clone()
+    }
+
+    /// Why fewer backups are kept than configured, if they are.
+    pub fn shortage(&self) -> Option<String> {
+        lock(&self.shortage).as_ref().map(ToString::to_string)
     }
 }
 
@@ -87,12 +106,15 @@ pub struct Scheduler {
 
 /// What the scheduler remembers between two checks.
 struct Memory {
-    /// The time of the cluster's last backup, and when this agent first saw that value. Other clocks may be wrong.
-    last: (Option<u64>, Instant),
+    /// The times of the members' last backups, and when this agent last saw a new one. Other clocks may be wrong.
+    last: (Vec<u64>, Instant),
     /// The ID of a store in memory, which is a new store after each start.
     memory_id: Option<String>,
-    /// Older backups still have to be deleted after the last new one.
-    must_prune: bool,
+    series: Option<Series>,
+    /// When backups were deleted to make room, if no backup has succeeded since.
+    made_room_at: Option<Moment>,
+    /// The disk is too small for the configured number of backups.
+    is_short: bool,
 }
 
 impl Scheduler {
@@ -110,10 +132,17 @@ impl Scheduler {
     pub async fn run(self) {
         let (mut configs, mut locations) =
             (self.tracker.backups().config.subscribe(), self.tracker.changes());
-        let mut memory = Memory { last: (None, Instant::now()), memory_id: None, must_prune: false };
+        let mut memory = Memory {
+            last: (Vec::new(), Instant::now()),
+            memory_id: None,
+            series: None,
+            made_room_at: None,
+            is_short: false,
+        };
         loop {
             let Some(config) = configs.borrow_and_update().clone() else {
                 self.report(None);
+                self.report_shortage(None);
                 // Cannot fail: the tracker holds the sender.
                 let _ = configs.changed().await;
                 memory.last.1 = Instant::now();
@@ -147,6 +176,13 @@ impl Scheduler {
         }
     }
 
+    fn report_shortage(&self, shortage: Option<Shortage>) {
+        let before = std::mem::replace(&mut *lock(&self.tracker.backups().shortage), shortage.clone());
+        if let (None, Some(shortage)) = (before, shortage) {
+            self.log.warn("store", format_args!("Keeping fewer backups than configured: {shortage}"));
+        }
+    }
+
     fn is_serving(&self) -> bool {
         matches!(self.tracker.state(), StoreState::Here { .. } | StoreState::Private)
     }
@@ -169,44 +205,128 @@ impl Scheduler {
         Ok(memory.memory_id.clone())
     }
 
-    /// Takes a backup if one is due, and returns the time until the next.
+    /// Applies the retention, takes a backup if one is due, and returns the time until the next.
     async fn check(&self, config: &BackupConfig, memory: &mut Memory) -> Result<Duration, BackupError> {
         let BackupConfig { dir, interval, keep } = config.clone();
         offload(move || series::prepare(&dir)).await??;
-        let last = last::time(&self.node);
-        if last != memory.last.0 {
+        let last = last::times(&self.node);
+        if last.iter().any(|time| !memory.last.0.contains(time)) {
             memory.last = (last, Instant::now());
         }
-        let Some(id) = self.store_id(memory).await? else {
-            let is_overdue = memory.last.1.elapsed() > 2 * interval + CHECK_INTERVAL;
-            return if is_overdue { Err(BackupError::Overdue) } else { Ok(interval) };
+        let served = self.store_id(memory).await?;
+        // A follower still has the backups from its time as the leader.
+        let Some(id) = served.clone().or_else(|| Some(self.tracker.hosted()?.id)) else {
+            self.report_shortage(None);
+            return memory.check_others(interval);
         };
-        let series = Series::new(&config.dir, &id, &self.node.config().name);
-        let (listed, now) = (series.clone(), env::now());
-        let newest = offload(move || listed.times(now)).await??.first().copied();
-        let mut age = newest.and_then(|time| (now - time).to_std().ok()).unwrap_or(interval);
-        if age >= interval {
-            let (index, entries) = match self.backend.backup(false).await {
-                Err(StoreError::NotLeader) => return Ok(interval),
-                read => read?,
-            };
-            if self.store_id(memory).await?.is_some_and(|after| after != id) {
-                return Err(BackupError::Replaced);
+        let mut series = Series::new(&config.dir, &id, &self.node.config().name);
+        match memory.series.take().filter(|it| it.is_same(&series)) {
+            Some(known) => series = known,
+            None => (memory.made_room_at, memory.is_short) = (None, false),
+        }
+        let series = &mut series;
+        let result = async {
+            with(series, Series::scan).await??;
+            // A file that cannot be deleted is reported, but must not stop new backups.
+            let pruned = with(series, move |it| it.prune(keep)).await?;
+            let age = series.age().unwrap_or(interval);
+            if served.is_none() {
+                pruned?;
+                memory.check_others(interval)
+            } else if age < interval {
+                Ok(pruned.map(|()| interval - age)?)
+            } else {
+                self.back_up(config, &id, series, memory).await.map(|()| interval)
             }
-            let ((packer, size), series) =
-                (measure(index, &entries, true, &self.datacenter).await?, series.clone());
-            let save = move || {
-                series.add(now, packer, size, state_parts(index, &entries, true).map(|(part, _)| part))
-            };
-            let path = offload(save).await??;
-            self.log.info("store", format_args!("Saved a backup at index {index} to {}", path.display()));
-            last::record(&self.node, &self.log).await;
-            (age, memory.must_prune) = (Duration::ZERO, true);
-        }
-        if memory.must_prune {
-            offload(move || series.prune(now, keep)).await??;
-            memory.must_prune = false;
-        }
-        Ok(interval - age)
+        };
+        let result = result.await;
+        let kept = series.count();
+        memory.series = Some(series.clone());
+        memory.is_short &= served.is_some() && kept < keep;
+        let shortage = Shortage { dir: config.dir.clone(), kept, keep };
+        self.report_shortage(memory.is_short.then_some(shortage));
+        result
     }
+
+    async fn back_up(
+        &self,
+        config: &BackupConfig,
+        id: &str,
+        series: &mut Series,
+        memory: &mut Memory,
+    ) -> Result<(), BackupError> {
+        let (index, entries) = match self.backend.backup(false).await {
+            Err(StoreError::NotLeader) => return Ok(()),
+            read => read?,
+        };
+        if self.store_id(memory).await?.is_some_and(|after| after != id) {
+            return Err(BackupError::Replaced);
+        }
+        let entries = Arc::new(entries);
+        let (path, size) = match self.save(series, index, &entries).await {
+            // Deleting may free nothing, as on a file system with snapshots. Retries must not use up all backups then.
+            Err(BackupError::Save(error @ (SaveError::Space { .. } | SaveError::Full(_))))
+                if memory.made_room_at.is_none_or(|it| it.elapsed() >= config.interval) =>
+            {
+                self.make_room(series, error).await?;
+                memory.made_room_at = Some(Moment::now());
+                self.save(series, index, &entries).await?
+            }
+            saved => saved?,
+        };
+        self.log.info("store", format_args!("Saved a backup at index {index} to {}", path.display()));
+        last::record(&self.node, &self.log).await;
+        let keep = config.keep;
+        memory.is_short = memory.made_room_at.take().is_some()
+            || memory.is_short && !with(series, move |it| it.has_room_for(keep, size)).await?;
+        Ok(with(series, move |it| it.prune(keep)).await??)
+    }
+
+    /// Returns the new file, and its size before compression.
+    async fn save(
+        &self,
+        series: &mut Series,
+        index: u64,
+        entries: &Arc<Entries>,
+    ) -> Result<(PathBuf, usize), BackupError> {
+        let (packer, size) = measure(index, entries, true, &self.datacenter).await?;
+        let (now, entries) = (env::now(), Arc::clone(entries));
+        let add = move |it: &mut Series| {
+            it.add(now, packer, size, state_parts(index, &entries, true).map(|(part, _)| part))
+        };
+        Ok((with(series, add).await??, size))
+    }
+
+    async fn make_room(&self, series: &mut Series, error: SaveError) -> Result<(), BackupError> {
+        let missing = match error {
+            SaveError::Space { free, needed, .. } => Some(needed - free),
+            _ => None,
+        };
+        let count = with(series, move |it| it.make_room(missing)).await??;
+        if count == 0 {
+            return Err(BackupError::NoRoom(error));
+        }
+        self.log
+            .info("store", format_args!("Deleted {count} of the oldest backups to make room for a new one"));
+        Ok(())
+    }
+}
+
+impl Memory {
+    /// Checks that another agent is taking backups, and returns the time until the next check.
+    fn check_others(&self, interval: Duration) -> Result<Duration, BackupError> {
+        let is_overdue = self.last.1.elapsed() > 2 * interval + CHECK_INTERVAL;
+        if is_overdue { Err(BackupError::Overdue) } else { Ok(interval) }
+    }
+}
+
+/// Runs an operation on the files on another thread.
+async fn with<T: Send + 'static>(
+    series: &mut Series,
+    work: impl FnOnce(&mut Series) -> T + Send + 'static,
+) -> Result<T, StoreError> {
+    let mut copy = series.clone();
+    let (result, changed) = offload(move || (work(&mut copy), copy)).await?;
+    *series = changed;
+    Ok(result)
 }

@@ -182,13 +182,17 @@ pub(crate) fn warnings(control: &Control, report: Option<&ReplicaReport>) -> Vec
 }
 
 pub(super) fn of_backups(control: &Control) -> Option<Finding> {
-    let seen = format!(
-        "Scheduled backups are failing: {}.",
-        control.store().backups().problem()?.trim_end_matches('.')
-    );
+    let (backups, members) = (control.store().backups(), vec![control.node().config().name.clone()]);
+    let Some(problem) = backups.problem() else {
+        let seen = format!("Fewer backups are kept than configured: {}.", backups.shortage()?);
+        let advice = "New backups still work, and replace the oldest ones. Add disk space, which the next backup will \
+                      notice, or lower `backup_keep` and reload.";
+        return Some(Finding::new("store-backup-space", members, seen, advice));
+    };
+    let seen = format!("Scheduled backups are failing: {}.", problem.trim_end_matches('.'));
     let advice = "Check that `backup_dir` has free space, and is writable for the agent. Under systemd, it must be in \
                   ReadWritePaths. The agent retries every minute, and after a reload.";
-    Some(Finding::new("store-backup", vec![control.node().config().name.clone()], seen, advice))
+    Some(Finding::new("store-backup", members, seen, advice))
 }
 
 /// What this agent knows to be wrong with the cluster's store, without contacting any other.

@@ -62,6 +62,7 @@ function ofFinding(finding) {
     "store-not-shared",
     "store-slow-disk",
     "store-slow-link",
+    "store-backup-space",
   ];
   const localWarnings = ["restart-required", "reload-failed", "recursor", "handler", "watch", "log-file"];
   const catalogWarnings = ["catalog-share", "catalog-filling"];
