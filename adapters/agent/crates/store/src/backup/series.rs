@@ -4,9 +4,9 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufReader, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -48,8 +48,7 @@ const fn free_needed(size: usize) -> u64 {
 
 /// Creates the directory if it is missing, and checks that the agent can write to it.
 pub(super) fn prepare(dir: &Path) -> Result<(), FileError> {
-    let created = DirBuilder::new().recursive(true).mode(0o700).create(dir);
-    created.map_err(|error| FileError::new("mkdir", dir, error))?;
+    files::create_private_dir(dir)?;
     files::writable(dir)
 }
 
