@@ -23,6 +23,6 @@ pub fn restored_log(store: Store, backup: Backup, version: Bytes) -> (Vec<u8>, R
     let (_, report) = backup.restore_into(&mut store, Time::ZERO, version);
     let mut bytes = Vec::new();
     log::start(&mut bytes, &Commit { index: store.index(), changes: Vec::new() });
-    log::append_dump(&mut bytes, store.to_commit(Time::ZERO));
+    log::dump_commits(&store, Time::ZERO).for_each(|commit| log::append(&mut bytes, &commit));
     (bytes, report)
 }
