@@ -35,10 +35,12 @@
 //!   records the old ID as its predecessor, and serves requests while it grows.
 //! - **Bootstrap.** For 5 s, N spares have had the same settings, and none has known of an existing store. The spare
 //!   with the lowest name creates the store once it has run for 10 s. The store serves only after it has N voters.
-//! - **Growth.** Every voter is configured for more voters than the store has, and enough learners have caught up.
+//! - **Growth.** Every voter works and is configured for more voters than the store has, and enough learners have been up to
+//!   date for 10 s.
 //! - **Shrinking.** Every voter that is not lost is configured for fewer voters than the store has.
 //! - **Replacement.** A voter asks to leave, or has been silent or has rejected all data for 60 s. If its node has
-//!   returned with a new replica ID, 20 heartbeats are enough. Without a spare, nothing changes.
+//!   returned with a new replica ID, 20 heartbeats are enough. The learner needs 10 s of health, or 5 s if the voter is down.
+//!   Without a spare, nothing changes.
 //! - **Recovery** happens only at an operator's request.
 //!
 //! Servers in Consul mode are *elastic*: they configure no N. If all voters are, the store grows with the number of servers,

@@ -10,9 +10,9 @@ use std::time::Duration;
 use thiserror::Error;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::INVITATION_PAUSE;
 use super::plan::Step;
 use super::tolerance::spare_votes;
+use super::{INVITATION_PAUSE, stabilization_of};
 use crate::host::{Lane, Settings, lock};
 use crate::member::Member;
 use crate::message::{LeaveStep, Request, Response};
@@ -93,6 +93,7 @@ pub(crate) fn decide(member: &Member, replica: u64) -> io::Result<LeaveStep> {
         Some(Step::Await(node) | Step::AwaitSpare(node) | Step::Invite { node, .. }) => {
             LeaveStep::Wait(format!("the spare {node} to catch up"))
         }
+        Some(Step::AwaitStable(node)) => LeaveStep::Wait(format!("the spare {}", stabilization_of(node))),
         Some(Step::SetVoters(_)) => LeaveStep::Wait("the voters to change".to_owned()),
         // An invitation that has failed once gets another attempt.
         Some(Step::Blocked(reason)) if is_settled && departure.since.elapsed() > 2 * INVITATION_PAUSE => {

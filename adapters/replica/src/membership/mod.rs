@@ -15,7 +15,7 @@ use openraft_rt::Instant as _;
 use tokio::time::{Instant, sleep};
 
 use self::departure::Departure;
-use self::plan::{LEARNER_GRACE, Observed, Setback, Situation, Step};
+use self::plan::{LEARNER_GRACE, Observed, STABILIZATION_TIME, Setback, Situation, Step};
 use crate::host::{Lane, Level, lock};
 use crate::member::Member;
 use crate::message::Request;
@@ -46,7 +46,7 @@ impl Roster {
     pub(crate) fn contacts(&self) -> Vec<Contact> {
         let contact = |it: &Observed| {
             let [round_trip_ms, silence_ms, stable_ms] =
-                [it.round_trip, it.silence, it.stable_since.elapsed()].map(|time| time.as_millis() as u64);
+                [it.round_trip, it.silence, it.stable_for].map(|time| time.as_millis() as u64);
             Contact { replica: it.state.replica, round_trip_ms, silence_ms, stable_ms }
         };
         self.members.iter().map(contact).collect()
@@ -58,6 +58,7 @@ struct History {
     heard: Instant,
     matched: Option<LogId>,
     is_current: bool,
+    was_current: bool,
     stable_since: Instant,
 }
 
@@ -176,6 +177,7 @@ async fn observe(member: &Member) -> Infallible {
                 heard: now,
                 matched,
                 is_current,
+                was_current: false,
                 stable_since: now,
             });
             history.heard =
@@ -183,6 +185,7 @@ async fn observe(member: &Member) -> Infallible {
             if std::mem::replace(&mut history.is_current, is_current) != is_current {
                 history.stable_since = now;
             }
+            history.was_current |= is_current;
             let mut links = lock(&member.network.links);
             let link = links.entry(*id).or_default();
             if std::mem::replace(&mut history.matched, matched) < matched || matched >= metrics.last_applied {
@@ -200,7 +203,8 @@ async fn observe(member: &Member) -> Infallible {
                 state: MemberState { node, replica: *id, is_voter, is_current },
                 silence,
                 round_trip: link.round_trips.median(),
-                stable_since: history.stable_since,
+                stable_for: now - history.stable_since,
+                was_current: history.was_current,
                 failure: link.failure.clone(),
             }
         };
@@ -238,6 +242,7 @@ fn situation<'a>(
         peers: &cluster.peers,
         setbacks,
         leaving: None,
+        is_new: member.machine.is_new(),
         has_difference: member.audit.has_difference(),
         has_other_store: cluster.has_other_store,
     }
@@ -274,6 +279,10 @@ fn next_step(
     step
 }
 
+fn stabilization_of(node: &str) -> String {
+    format!("{node} to stay healthy for {} s", STABILIZATION_TIME.as_secs())
+}
+
 async fn change(member: &Member) -> Infallible {
     let (shared, mut setbacks) = (&member.shared, BTreeMap::new());
     // The removed replica that should become a spare, and since when.
@@ -286,7 +295,8 @@ async fn change(member: &Member) -> Infallible {
         let name = |id: &u64| membership.get_node(id).map_or("", String::as_str);
         shared.set_waiting(match &step {
             Step::Await(node) | Step::AwaitSpare(node) => Some(format!("waiting for {node} to catch up")),
-            Step::NoSpare(Some(reason)) | Step::Blocked(reason) => Some(reason.clone()),
+            Step::AwaitStable(node) => Some(format!("waiting for {}", stabilization_of(node))),
+            Step::NoSpare(Some(reason)) | Step::Kept(reason) | Step::Blocked(reason) => Some(reason.clone()),
             _ => None,
         });
         let mut set_back = |node: &str, reason: String, pause: Duration| {
@@ -311,7 +321,12 @@ async fn change(member: &Member) -> Infallible {
                 }
                 continue;
             }
-            Step::Idle | Step::Await(_) | Step::NoSpare(_) | Step::Blocked(_) => continue,
+            Step::Idle
+            | Step::Await(_)
+            | Step::AwaitStable(_)
+            | Step::NoSpare(_)
+            | Step::Kept(_)
+            | Step::Blocked(_) => continue,
             Step::Invite { replica, node } => {
                 if let Err(error) = invite(member, replica, &node).await {
                     set_back(&node, error.to_string(), INVITATION_PAUSE);

@@ -6,7 +6,9 @@ use serde_json::Value;
 use tidings_agent_store::replicated::files::set_aside_dirs;
 use tidings_replica::{Bug, Error, Role};
 
-use super::{metric, next_leader, problems, replicas, single_store, status, three_voters, with_client};
+use super::{
+    STABILIZATION, metric, next_leader, problems, replicas, single_store, status, three_voters, with_client,
+};
 use crate::harness::images::Image;
 use crate::harness::{World, millis, secs};
 
@@ -56,7 +58,7 @@ fn grown_from_one_voter(seed: u64, elections: usize) -> (World, Image) {
     world.eventually("it leads", |world| world.leader().is_some());
     let image = world.image(0);
     world.start_all();
-    world.converge(secs(10)).unwrap();
+    world.converge(STABILIZATION + secs(10)).unwrap();
     (0..elections).for_each(|_| force_election(&mut world));
     write_keys(&mut world, "key", 50);
     world.run(millis(100));
@@ -261,7 +263,7 @@ fn two_of_five_replicas_are_repaired_one_after_the_other() {
     let mut world = replicas(1, 5, 5, None);
     single_store(&world, 0);
     world.start_all();
-    world.converge(secs(10)).unwrap();
+    world.converge(STABILIZATION + secs(10)).unwrap();
     await_comparison(&mut world);
     for host in [3, 4] {
         world.skip_write(host, &format!("skipped{host}/")).unwrap();

@@ -6,7 +6,10 @@ use tidings_agent_daemon::agent::signals::AgentSignal;
 use tidings_core::store::Condition;
 use tidings_replica::{Error, File, Role, Survivor};
 
-use super::{STORE_KEY, acquire, converted, next_leader, replicas, session_id, single_store, three_voters};
+use super::{
+    STABILIZATION, STORE_KEY, acquire, converted, next_leader, replicas, session_id, single_store,
+    three_voters,
+};
 use crate::harness::hooks::EPOCH_MILLIS;
 use crate::harness::{World, secs};
 
@@ -109,7 +112,7 @@ fn a_converted_store_serves_alone_and_grows_only_by_two() {
     assert_eq!((world.read(0, "old"), role(&world, 1)), (Ok(Some("kept".into())), Role::Learner));
     assert!(waiting(&world, 0).contains("start 1 more with -store=3"), "{}", waiting(&world, 0));
     world.start(2);
-    converted(&world.converge(secs(5)).unwrap()).unwrap();
+    converted(&world.converge(STABILIZATION + secs(5)).unwrap()).unwrap();
     let skipped = world.call(2, |replica| async move {
         let contents = replica.contents().unwrap();
         Ok([2, 3, EPOCH_MILLIS].map(|index| contents.has_skipped(index)))
@@ -128,7 +131,7 @@ fn three_voters_grow_to_five_when_all_of_them_ask_for_it() {
         world.crash(node);
         world.start(node);
     }
-    converted(&world.converge(secs(10)).unwrap()).unwrap();
+    converted(&world.converge(STABILIZATION + secs(10)).unwrap()).unwrap();
     assert_eq!(world.healthy_voters().unwrap().len(), 5);
 }
 
@@ -301,7 +304,7 @@ fn a_survivor_is_recovered_and_replicated_again() {
     assert_eq!(recovered.ended_sessions, 1);
     world.disk(2, |disk| disk.edit(|files| drop(files.insert(File::Store, recovered.file))));
     world.start_all();
-    let (index, entries, sessions) = world.converge(secs(10)).unwrap();
+    let (index, entries, sessions) = world.converge(STABILIZATION + secs(10)).unwrap();
     assert!(index > last.modify_index + 1_000_000 && sessions.is_empty());
     let keys: Vec<_> = entries.iter().map(|entry| (&entry.key[..], entry.session)).collect();
     assert_eq!(keys, [(&b"key"[..], None), (b"large", None), (b"old", None), (b"probe", None)]);

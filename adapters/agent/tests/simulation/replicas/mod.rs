@@ -13,6 +13,7 @@ mod lifecycle;
 mod margins;
 mod monitoring;
 mod operator;
+mod promotion;
 mod renames;
 mod servers;
 mod sessions;
@@ -34,6 +35,8 @@ use super::harness::store::Dump;
 use super::harness::{World, secs};
 
 pub(super) const STORE_KEY: &str = "MDEyMzQ1Njc4OWFiY2RlZg==";
+/// The time for which a learner must be healthy before a store grows.
+const STABILIZATION: Duration = secs(10);
 /// The session that holds the key `old` in a [`single_store`].
 const OLD_SESSION: u32 = u32::MAX;
 
@@ -60,7 +63,7 @@ fn three_voters(seed: u64, nodes: usize, bug: Option<Bug>) -> World {
     let mut world = replicas(seed, nodes, 3, bug);
     single_store(&world, 0);
     (0..3).for_each(|node| world.start(node));
-    world.converge(secs(10)).unwrap();
+    world.converge(STABILIZATION + secs(10)).unwrap();
     assert_eq!(world.leader(), Some(0));
     world
 }

@@ -4,7 +4,9 @@ use serde_json::{Value, json};
 use tidings_agent_daemon::agent::signals::AgentSignal;
 use tidings_agent_store::backup::archive;
 
-use super::{STORE_KEY, add_spare, metric, problems, replicas, single_store, status, with_client};
+use super::{
+    STABILIZATION, STORE_KEY, add_spare, metric, problems, replicas, single_store, status, with_client,
+};
 use crate::harness::{World, millis, secs};
 use crate::single;
 
@@ -100,7 +102,7 @@ agent_prefix "" { policy = "read" }"#;
     single_store(&world, 0);
     for (state, versions) in [("degraded", 2), ("available", 1)] {
         world.start_all();
-        world.converge(secs(10)).unwrap();
+        world.converge(STABILIZATION + secs(10)).unwrap();
         world.run(secs(1));
         assert_eq!(status(&mut world, 0)["state"], state);
         assert_eq!(metric(&mut world, 0, "tidings_store_acl_versions"), versions);
@@ -178,7 +180,7 @@ fn a_follower_of_a_leader_without_a_quorum_is_behind() {
     let mut world = replicas(1, 5, 5, None);
     single_store(&world, 0);
     world.start_all();
-    world.converge(secs(10)).unwrap();
+    world.converge(STABILIZATION + secs(10)).unwrap();
     world.set(0, "x", "old");
     world.isolate(&[0, 1]);
     world.run(secs(10));

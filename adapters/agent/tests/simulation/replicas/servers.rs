@@ -4,12 +4,12 @@ use serde_json::{Value, json};
 use tidings_agent_daemon::agent::signals::AgentSignal;
 use tidings_replica::File;
 
-use super::{STORE_KEY, converted, problems, single_store, status};
+use super::{STABILIZATION, STORE_KEY, converted, problems, single_store, status};
 use crate::harness::{World, secs};
 
 const GOSSIP_KEY: &str = "AAECAwQFBgcICQoLDA0ODw==";
 
-fn server(bootstrap_expect: u8) -> Value {
+pub(super) fn server(bootstrap_expect: u8) -> Value {
     json!({"consul": {"server": true, "bootstrap_expect": bootstrap_expect}})
 }
 
@@ -211,7 +211,7 @@ fn a_server_that_cannot_join_does_not_keep_the_others_from_voting() {
     for (name, config) in [("a", other_key), ("b", server(0)), ("c", server(0)), ("d", server(0))] {
         world.launch(name, config);
     }
-    world.run(secs(5));
+    world.run(STABILIZATION + secs(5));
     assert_eq!(world.status(0).unwrap().voters.len(), 3);
     let advice = status(&mut world, client)["problem"]["advice"].to_string();
     assert!(advice.contains("the spare a cannot join, because it has a different store_key"), "{advice}");

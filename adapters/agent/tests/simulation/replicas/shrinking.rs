@@ -3,14 +3,14 @@
 use tidings_agent_daemon::agent::signals::AgentSignal;
 use tidings_replica::Role;
 
-use super::{STORE_KEY, converted, problems, replicas, single_store, status, with_client};
+use super::{STABILIZATION, STORE_KEY, converted, problems, replicas, single_store, status, with_client};
 use crate::harness::{World, millis, secs};
 
 fn five_voters() -> (World, usize) {
     let mut world = replicas(1, 5, 5, None);
     single_store(&world, 0);
     world.start_all();
-    world.converge(secs(10)).unwrap();
+    world.converge(STABILIZATION + secs(10)).unwrap();
     let client = world.launch("client", serde_json::json!({}));
     (world, client)
 }

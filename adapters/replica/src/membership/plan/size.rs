@@ -3,14 +3,9 @@
 //! A voter with `-store=N` asks for N. A store whose voters are all elastic follows the number of servers instead. It never
 //! takes a failure for a request to shrink, because a series of failures or partitions would then leave a single copy.
 
-use std::collections::BTreeSet;
-use std::time::Duration;
-
 use super::{Observed, RESTART_GRACE, Situation};
 use crate::status::{Peer, voters_for};
 
-/// A store with two voters stops if either fails. As in Consul, the second server must first have run for this long.
-const SECOND_VOTER_DELAY: Duration = Duration::from_secs(10);
 /// Service units stop servers with a leave, so leaves must not take a store that tolerates a failure down to one copy.
 const SHRUNK_SIZE_MIN: usize = 3;
 
@@ -62,7 +57,7 @@ impl Situation<'_> {
         })
     }
 
-    /// The store grows if it has fewer voters than this.
+    /// The store should grow if it has fewer voters than this.
     pub(in crate::membership) fn wanted_size(&self) -> usize {
         if !self.is_elastic() {
             let fixed = self.voters().filter_map(|voter| match self.wish(voter) {
@@ -72,58 +67,31 @@ impl Situation<'_> {
             });
             return fixed.min().unwrap_or(0).min(5);
         }
-        let is_staying = |it: &&Observed| {
-            it.outage() < self.settings.current_within() && Some(it.state.replica) != self.leaving
-        };
+        let is_staying =
+            |it: &&Observed| it.outage() < self.settings.current_within() && !self.is_leaving(it);
         let servers = self.voters().filter(is_staying).count() + self.other_servers().count();
         usize::from(voters_for(servers)).max(self.size_min())
     }
 
-    fn size_min(&self) -> usize {
+    /// The number of voters that the store lacks.
+    pub(super) fn growth(&self) -> usize {
+        self.wanted_size().saturating_sub(self.voters().count())
+    }
+
+    /// The least size after a step of growth. The first step must be complete, so that of two stores that were created at the
+    /// same time, only one finds enough spares.
+    pub(super) fn size_min(&self) -> usize {
         match self.voters().count() {
-            1 => self.settings.first_size(),
+            1 if self.is_elastic() => self.settings.first_size(),
+            1 => self.wanted_size(),
             voters => voters,
         }
     }
 
-    /// The voters of a larger store of this size, if enough learners are ready.
-    pub(super) fn grow(
-        &self,
-        voters: &[&Observed],
-        ready: &[&Observed],
-        size: usize,
-    ) -> Option<BTreeSet<u64>> {
-        let added = ready.get(..size.saturating_sub(voters.len()))?;
-        let is_early = size == 2
-            && self.size_min() < 2
-            && added.iter().any(|it| it.stable_since.elapsed() < SECOND_VOTER_DELAY);
-        (!added.is_empty() && !is_early)
-            .then(|| voters.iter().chain(added).map(|it| it.state.replica).collect())
-    }
-
-    /// A server that cannot join must not keep the others from voting.
-    pub(super) fn grow_partly(&self, voters: &[&Observed], ready: &[&Observed]) -> Option<BTreeSet<u64>> {
-        let working = voters.iter().filter(|it| it.is_working(self.settings)).count();
-        let size = usize::from(voters_for(working + ready.len())).max(self.size_min());
-        self.grow(voters, ready, size).filter(|_| self.is_elastic())
-    }
-
-    /// The voters that remain, if the store should shrink.
-    pub(super) fn shrink(&self, voters: &[&Observed]) -> Option<BTreeSet<u64>> {
-        let is_elastic = self.is_elastic();
-        let size = if is_elastic { self.size_after_leaves()? } else { self.size_that_all_accept()? };
-        let is_working = |it: &Observed| it.is_working(self.settings);
-        // A voter that has failed keeps its place in an elastic store.
-        let mut remaining: Vec<_> =
-            voters.iter().filter(|it| is_working(it) || is_elastic && !it.is_gone).collect();
-        // Keeping the leader avoids an election.
-        remaining.sort_by_key(|it| {
-            (Some(it.state.replica) == self.leaving, !is_working(it), it.state.node != self.settings.node)
-        });
-        // During a dispute, the voters that would go may be the ones with the right data.
-        let remaining = remaining.get(..size).filter(|_| size < voters.len() && !self.has_difference)?;
-        let has_quorum = remaining.iter().filter(|it| is_working(it)).count() > size / 2;
-        has_quorum.then(|| remaining.iter().map(|it| it.state.replica).collect())
+    /// The size that operators have asked for, if it is smaller than the store.
+    pub(super) fn reduced_size(&self) -> Option<usize> {
+        let size = if self.is_elastic() { self.size_after_leaves() } else { self.size_that_all_accept() };
+        size.filter(|size| *size < self.voters().count())
     }
 
     fn size_that_all_accept(&self) -> Option<usize> {
@@ -135,8 +103,7 @@ impl Situation<'_> {
         let (voters, spares) = (self.voters().count(), self.other_servers().filter(is_usable).count());
         if voters == 2 {
             // Such a store tolerates no failure that a single voter does not.
-            return (spares == 0 && self.voters().any(|it| Some(it.state.replica) == self.leaving))
-                .then_some(1);
+            return (spares == 0 && self.voters().any(|it| self.is_leaving(it))).then_some(1);
         }
         let gone: Vec<&Observed> = self.voters().filter(|it| it.is_gone).collect();
         // Dropping a single voter adds no tolerance, and the server may only be restarting.

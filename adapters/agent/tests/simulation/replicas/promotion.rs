@@ -1,0 +1,110 @@
+//! Which servers become voters, and when.
+
+use serde_json::json;
+
+use super::servers::{await_voters, cluster, server};
+use super::status;
+use crate::harness::{World, secs};
+
+fn launch_servers(world: &mut World, count: usize) -> Vec<usize> {
+    (0..count).map(|_| world.launch(&format!("new{}", world.hosts.len()), server(0))).collect()
+}
+
+fn voters(world: &World) -> Vec<String> {
+    world.status(world.leader().unwrap()).unwrap().voters
+}
+
+fn await_advice(world: &mut World, client: usize, text: &str) {
+    world.eventually(text, |world| status(world, client)["problem"]["advice"].to_string().contains(text));
+}
+
+#[test]
+fn five_servers_can_be_replaced_in_pairs() {
+    for starts_first in [false, true] {
+        let (mut world, client) = cluster(&[5; 5], 5);
+        for old in [&[0, 1][..], &[2, 3], &[4]] {
+            if starts_first {
+                launch_servers(&mut world, old.len());
+                world.run(secs(8));
+            }
+            old.iter().for_each(|host| world.retire(*host));
+            if !starts_first {
+                launch_servers(&mut world, old.len());
+            }
+            world.run(secs(15));
+            assert_eq!(world.healthy_voters().map(|it| it.len()), Some(5), "{:?}", voters(&world));
+        }
+        assert_eq!(world.value(client, "x"), "kept");
+    }
+}
+
+#[test]
+fn three_servers_can_be_replaced_15_seconds_apart_even_if_each_is_the_leader() {
+    let (mut world, client) = cluster(&[3; 3], 3);
+    for _ in 0..3 {
+        world.retire(world.leader().unwrap());
+        world.run(secs(5));
+        launch_servers(&mut world, 1);
+        world.run(secs(10));
+        assert_eq!(world.healthy_voters().map(|it| it.len()), Some(3), "{:?}", voters(&world));
+    }
+    assert_eq!(world.value(client, "x"), "kept");
+}
+
+#[test]
+fn short_lived_servers_never_vote() {
+    for (expects, visitors, seconds) in [(&[1][..], 2, 4), (&[3; 3], 4, 9)] {
+        let (mut world, client) = cluster(expects, expects.len());
+        let (before, visitors) = (voters(&world), launch_servers(&mut world, visitors));
+        world.run(secs(seconds - 1));
+        await_advice(&mut world, client, "to stay healthy for 10 s");
+        world.run(secs(1));
+        visitors.into_iter().for_each(|host| world.retire(host));
+        await_voters(&mut world, expects.len());
+        assert_eq!((voters(&world), world.value(client, "x")), (before, "kept".to_owned()));
+    }
+}
+
+#[test]
+fn a_server_that_keeps_crashing_makes_way_for_a_healthy_one() {
+    let (mut world, _) = cluster(&[3; 3], 3);
+    world.retire(2);
+    let crashing = launch_servers(&mut world, 1)[0];
+    world.run(secs(4));
+    let healthy = launch_servers(&mut world, 1)[0];
+    for _ in 0..3 {
+        world.crash(crashing);
+        world.run(secs(3));
+        world.start(crashing);
+        world.run(secs(3));
+    }
+    assert_eq!(voters(&world), [0, 1, healthy].map(|host| world.hosts[host].name.clone()));
+}
+
+#[test]
+fn a_store_does_not_grow_onto_servers_that_reach_only_the_leader() {
+    let (mut world, client) = cluster(&[3; 3], 3);
+    let leader = world.leader().unwrap();
+    for new in launch_servers(&mut world, 2) {
+        for follower in (0..3).filter(|host| *host != leader) {
+            world.cut(new, follower);
+            world.cut(follower, new);
+        }
+    }
+    await_advice(&mut world, client, "the store cannot grow, because new");
+    assert_eq!(voters(&world).len(), 3);
+    world.heal();
+    await_voters(&mut world, 5);
+}
+
+#[test]
+fn the_status_says_how_to_replace_a_voter_that_autopilot_must_keep() {
+    let (mut world, client) = cluster(&[3; 3], 3);
+    world.put(client, "/v1/operator/autopilot/configuration", json!({"CleanupDeadServers": false}));
+    world.retire(2);
+    launch_servers(&mut world, 1);
+    world.run(secs(55));
+    await_advice(&mut world, client, "CleanupDeadServers is off: start it, or run `tidings force-leave n2`");
+    assert_eq!(world.put(client, "/v1/agent/force-leave/n2", "").status, 200);
+    await_voters(&mut world, 3);
+}
