@@ -1,5 +1,7 @@
 //! Decides the next change of the members.
 
+#[cfg(test)]
+mod model;
 mod size;
 mod spares;
 mod voters;
