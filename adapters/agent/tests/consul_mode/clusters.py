@@ -3,7 +3,7 @@
     clusters.py CONSUL TIDINGS [--seeds 0..40] [--jobs 4]
 
 A seed draws one to five servers with any mix of `bootstrap`, `bootstrap_expect` and neither, plus clients. It then adds,
-renames, stops, restarts, empties, removes and replaces servers. After each step:
+renames, stops, restarts, empties, removes and replaces servers, also in groups, and starts some that crash soon. After each step:
 
 - Tidings serves all keys through every agent if Consul serves any, and tolerates as many failures. `Exemption` lists the
   cases in which it does not, because that would risk data.
@@ -11,7 +11,8 @@ renames, stops, restarts, empties, removes and replaces servers. After each step
 - There is at most one store, none that nobody asked for, and a single store was not converted.
 - /v1/status/leader and /v1/status/peers describe the store.
 
-Every eighth seed also runs a `bootstrap` server that has ACLs but no `store_key`, and then loses its disk.
+Every eighth seed also runs a `bootstrap` server that has ACLs but no `store_key`, and then loses its disk. Another
+one in eight starts with five equal servers, and replaces them in pairs.
 """
 
 import argparse
@@ -40,6 +41,10 @@ TIDINGS_SECONDS = 120
 SETTLE_SECONDS = 25
 # The pause after each old server is stopped.
 REPLACE_SECONDS = 15
+# The pause after a group of servers is replaced. Consul needs it to remove the old ones and to promote the new ones.
+GROUP_SECONDS = 25
+# The life of a server from a bad deployment.
+VISIT_SECONDS = 4
 FAST_TIMINGS = {
     "performance": {"raft_multiplier": 1, "leave_drain_time": "100ms"},
     "autopilot": {"server_stabilization_time": "1s"},
@@ -133,11 +138,11 @@ class Side:
         process.send_signal(how)
         process.wait(60)
 
-    def call(self, node: Node, method: str, path: str, timeout: float = 3) -> tuple[int, Any]:
+    def call(self, node: Node, method: str, path: str, timeout: float = 3, data: str | None = None) -> tuple[int, Any]:
         """The status is 0 if there is no response."""
         connection = http.client.HTTPConnection(self.ip(node), 8500, timeout=timeout)
         try:
-            connection.request(method, f"/v1/{path}")
+            connection.request(method, f"/v1/{path}", data)
             response = connection.getresponse()
             body = response.read().decode()
             return response.status, json.loads(body) if body and response.status in (200, 429) else body
@@ -239,6 +244,11 @@ class Cluster:
             if not node.is_running:
                 self.start(node)
 
+    def create_five(self) -> None:
+        self.origin, self.usual, self.may_have_store = Origin.NEW, {"bootstrap_expect": 5}, False
+        for node in [self.new_node({"server": True, **self.usual}) for _ in range(5)] + [self.new_node({})]:
+            self.start(node)
+
     def start_single_host(self) -> None:
         host = self.nodes[0]
         print(f"{host.name} has {self.origin.value}", flush=True)
@@ -267,7 +277,48 @@ class Cluster:
             steps += [lambda: self.empty(self.random.choice(servers))]
         if len(servers) == 3 and not stopped and self.tolerance() > 0:
             steps += [self.replace_all] * 3
+        if len(servers) == len(self.voters) and self.tolerance() > 0:
+            steps += [self.replace_in_groups] * 2
+        if self.voters and self.has_quorum():
+            steps += [self.visit] * 2
         self.random.choice(steps)()
+
+    def replace_in_groups(self) -> None:
+        """Stops as many servers as the store can lose, and at once starts empty ones, until all servers are new."""
+        old, size = self.servers(), self.tolerance()
+        for first in range(0, len(old), size):
+            group = old[first : first + size]
+            for node in group:
+                self.stop(node, self.random.choice([signal.SIGTERM, signal.SIGKILL]))
+                node.is_removed = True
+            for _ in group:
+                self.start(self.new_node({"server": True, **self.usual}))
+            time.sleep(GROUP_SECONDS)
+        eventually(TIDINGS_SECONDS, self.check_serving)
+        assert len(self.voters) == len(old), f"{len(old)} servers were replaced, but the voters are {self.voters}"
+
+    def visit(self) -> None:
+        """Starts servers that crash before Consul would let them vote."""
+
+        def set_stabilization_time(value: str) -> None:
+            via, path = self.servers()[0], "operator/autopilot/configuration"
+            # Consul may have lost its quorum in an earlier step.
+            status, config = self.consul.call(via, "GET", path)
+            if status == 200:
+                self.consul.call(via, "PUT", path, data=json.dumps(config | {"ServerStabilizationTime": value}))
+
+        set_stabilization_time("10s")
+        before = sorted(self.voters)
+        visitors = [self.new_node({"server": True, **self.usual}) for _ in range(self.random.choice([2, 4]))]
+        for node in visitors:
+            self.start(node)
+        time.sleep(VISIT_SECONDS)
+        for node in visitors:
+            self.stop(node, signal.SIGKILL)
+            node.is_removed = True
+        eventually(TIDINGS_SECONDS, self.check_serving)
+        assert sorted(self.voters) == before, f"the voters have changed from {before} to {self.voters}"
+        set_stabilization_time("1s")
 
     def replace_all(self) -> None:
         """Starts a new server for each old one, and stops the old ones without waiting for a health check."""
@@ -484,7 +535,12 @@ def run_one(seed: int, consul: str, tidings: str) -> None:
         lose_keyless_store(keyless)
     cluster = Cluster(seed, consul, tidings)
     cluster.exemptions += [Exemption.LOST_STORE] * has_keyless_case
-    cluster.create()
+    if seed % 8 == 4:
+        cluster.create_five()
+        cluster.compare()
+        cluster.replace_in_groups()
+    else:
+        cluster.create()
     cluster.compare()
     for _ in range(STEPS):
         cluster.step()
