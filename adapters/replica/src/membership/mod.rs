@@ -58,7 +58,7 @@ struct History {
     heard: Instant,
     matched: Option<LogId>,
     is_current: bool,
-    was_current: bool,
+    short_lives: u8,
     stable_since: Instant,
 }
 
@@ -177,15 +177,20 @@ async fn observe(member: &Member) -> Infallible {
                 heard: now,
                 matched,
                 is_current,
-                was_current: false,
+                short_lives: 0,
                 stable_since: now,
             });
             history.heard =
                 age.and_then(|age| now.checked_sub(age)).map_or(history.heard, |at| at.max(history.heard));
-            if std::mem::replace(&mut history.is_current, is_current) != is_current {
+            let was_current = std::mem::replace(&mut history.is_current, is_current);
+            if was_current && history.heard - history.stable_since >= STABILIZATION_TIME {
+                history.short_lives = 0;
+            } else if was_current && !is_responding {
+                history.short_lives = history.short_lives.saturating_add(1);
+            }
+            if was_current != is_current {
                 history.stable_since = now;
             }
-            history.was_current |= is_current;
             let mut links = lock(&member.network.links);
             let link = links.entry(*id).or_default();
             if std::mem::replace(&mut history.matched, matched) < matched || matched >= metrics.last_applied {
@@ -204,7 +209,10 @@ async fn observe(member: &Member) -> Infallible {
                 silence,
                 round_trip: link.round_trips.median(),
                 stable_for: now - history.stable_since,
-                was_current: history.was_current,
+                short_lives: match history.short_lives {
+                    1.. if is_voter && keeps_failed_voters(member) => 0,
+                    count => count,
+                },
                 failure: link.failure.clone(),
             }
         };

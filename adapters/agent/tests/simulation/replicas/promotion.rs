@@ -81,6 +81,44 @@ fn a_server_that_keeps_crashing_makes_way_for_a_healthy_one() {
     assert_eq!(voters(&world), [0, 1, healthy].map(|host| world.hosts[host].name.clone()));
 }
 
+/// Lets a server run for 8 s and stay down for 6 s, several times.
+fn crash_loop(world: &mut World, host: usize, times: usize) {
+    for _ in 0..times {
+        world.run(secs(8));
+        world.crash(host);
+        world.run(secs(6));
+        world.start(host);
+    }
+}
+
+#[test]
+fn a_voter_that_keeps_crashing_loses_its_seat_to_a_healthy_server() {
+    let (mut world, _) = cluster(&[3; 3], 3);
+    let follower = (world.leader().unwrap() + 1) % 3;
+    let before = voters(&world);
+    world.crash(follower);
+    world.run(secs(10));
+    let crashing = launch_servers(&mut world, 1)[0];
+    crash_loop(&mut world, crashing, 1);
+    assert!(voters(&world).contains(&world.hosts[crashing].name));
+    world.start(follower);
+    crash_loop(&mut world, crashing, 3);
+    assert_eq!(voters(&world), before);
+    crash_loop(&mut world, crashing, 3);
+    assert_eq!(voters(&world), before);
+}
+
+#[test]
+fn a_spare_that_keeps_crashing_does_not_hold_up_a_leave() {
+    let (mut world, _) = cluster(&[3; 3], 3);
+    let crashing = launch_servers(&mut world, 1)[0];
+    let leave = world.shared.send(0, "PUT", "/v1/agent/leave", "");
+    crash_loop(&mut world, crashing, 4);
+    // The warning says that no spare has taken the seat.
+    let reply = world.reply(leave);
+    assert!(reply.status == 200 && reply.headers.contains_key("x-tidings-warning"), "{reply:?}");
+}
+
 #[test]
 fn a_store_does_not_grow_onto_servers_that_reach_only_the_leader() {
     let (mut world, client) = cluster(&[3; 3], 3);

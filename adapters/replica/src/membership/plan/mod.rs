@@ -31,8 +31,8 @@ pub(super) struct Observed {
     pub(super) round_trip: Duration,
     /// The time since `state.is_current` last changed, or since this leader first saw the member.
     pub(super) stable_for: Duration,
-    /// It has been up to date at some point under this leader.
-    pub(super) was_current: bool,
+    /// How many times in a row it has gone silent before it had been up to date for [`STABILIZATION_TIME`].
+    pub(super) short_lives: u8,
     pub(super) failure: Option<Failure>,
     /// Its node has left the cluster, and it is silent. Only an elastic leader takes that into account.
     pub(super) is_gone: bool,
@@ -44,6 +44,11 @@ impl Observed {
     /// For how long it has been silent, or has rejected all data.
     fn outage(&self) -> Duration {
         self.silence.max(self.failure.as_ref().map_or(Duration::ZERO, |it| it.duration))
+    }
+
+    /// One short life proves nothing: it may be an ordinary restart soon after an election.
+    const fn keeps_crashing(&self) -> bool {
+        self.short_lives > 1
     }
 
     /// Whether a quorum can rely on it right now.

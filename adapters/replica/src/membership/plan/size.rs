@@ -113,6 +113,8 @@ impl Situation<'_> {
 
     /// Whether a `force-leave` of this voter would let the store shrink.
     pub(super) fn may_drop(&self, voter: Option<&Observed>) -> bool {
-        self.is_elastic() && self.voters().count() > SHRUNK_SIZE_MIN && voter.is_some_and(|it| !it.is_gone)
+        self.is_elastic()
+            && self.voters().count() > SHRUNK_SIZE_MIN
+            && voter.is_some_and(|it| !it.is_gone && !it.state.is_current)
     }
 }

@@ -17,12 +17,13 @@ impl Situation<'_> {
     pub(super) fn drop_learner(&self) -> Option<Step> {
         let (learner, reason) = match self.learners().find(|it| self.is_stuck(it)) {
             Some(stuck) => (stuck, stuck.failure.as_ref().map_or("it does not respond", |it| &it.reason)),
-            // A server that keeps crashing is never stuck, but must not hold up a healthy spare.
+            // A server that keeps crashing is never stuck, but must not hold up a healthy spare or a leave.
             None => {
-                let relapsed = self.learners().find(|it| it.was_current && !it.state.is_current)?;
-                let is_wanted = self.learners().count() >= self.learners_needed()
+                let crashed = self.learners().find(|it| it.short_lives > 0 && !it.state.is_current)?;
+                let is_in_the_way = self.learners().count() >= self.learners_needed()
                     && matches!(self.find_spare(), Some(Step::Invite { .. }));
-                is_wanted.then_some((relapsed, "it has not stayed healthy"))?
+                (is_in_the_way || crashed.keeps_crashing())
+                    .then_some((crashed, "it has not stayed healthy"))?
             }
         };
         Some(Step::RemoveLearner(

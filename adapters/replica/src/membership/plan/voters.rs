@@ -26,6 +26,8 @@ pub(super) enum Rank {
     /// A voter that is behind, or may be restarting.
     Away,
     StableLearner,
+    /// A voter that keeps crashing, but is never down for long.
+    Unstable,
     Leaving,
     /// A learner that may only replace a voter that is down.
     RecentLearner,
@@ -45,7 +47,7 @@ impl Situation<'_> {
                 _ if !is_working => Rank::UnfitLearner,
                 // A new store has nothing to lose, and its spares have waited before it was created.
                 time if time >= STABILIZATION_TIME || self.is_new => Rank::StableLearner,
-                time if time >= REPLACEMENT_TIME => Rank::RecentLearner,
+                time if time >= REPLACEMENT_TIME && member.short_lives == 0 => Rank::RecentLearner,
                 _ => Rank::UnfitLearner,
             };
         }
@@ -61,6 +63,8 @@ impl Situation<'_> {
             Rank::Failed
         } else if self.is_leaving(member) {
             Rank::Leaving
+        } else if member.keeps_crashing() {
+            Rank::Unstable
         } else if is_working {
             Rank::Working
         } else {
@@ -73,13 +77,16 @@ impl Situation<'_> {
         self.rank(voter) > Rank::StableLearner
     }
 
+    fn has_quorum<'a>(&self, voters: impl Iterator<Item = &'a Observed> + Clone) -> bool {
+        voters.clone().filter(|it| it.is_working(self.settings)).count() > voters.count() / 2
+    }
+
     /// The number of voters after the next change.
     fn seats(&self) -> usize {
         let voters = self.voters().count();
         if let Some(size) = self.reduced_size() {
             // During a dispute, the voters that would go may be the ones with the right data.
-            let has_quorum = self.voters().filter(|it| it.is_working(self.settings)).count() > voters / 2;
-            return if has_quorum && !self.has_difference { size } else { voters };
+            return if self.has_quorum(self.voters()) && !self.has_difference { size } else { voters };
         }
         // A voter that is silent may be the one that the learners were started to replace. Growth would make the quorum larger
         // for good, because a failure never shrinks the store.
@@ -99,7 +106,7 @@ impl Situation<'_> {
         // Two voters on one node would fail together.
         let mut nodes = BTreeSet::new();
         ranked.retain(|it| nodes.insert(&it.state.node));
-        let chosen = ranked.get(..self.seats())?;
+        let chosen = ranked.get(..self.seats()).filter(|chosen| self.has_quorum(chosen.iter().copied()))?;
 
         let ids = BTreeSet::from_iter(chosen.iter().map(|it| it.state.replica));
         if ids == self.voters().map(|it| it.state.replica).collect() {

@@ -53,7 +53,7 @@ pub(super) struct Server {
     pub(super) role: Role,
     pub(super) health: Health,
     pub(super) gossip: Gossip,
-    pub(super) was_current: bool,
+    pub(super) short_lives: u8,
     pub(super) is_leaving: bool,
     pub(super) has_left: bool,
     pub(super) has_setback: bool,
@@ -66,7 +66,7 @@ impl Server {
         role: Role::Spare,
         health: Health::Behind,
         gossip: Gossip::Nothing,
-        was_current: false,
+        short_lives: 0,
         is_leaving: false,
         has_left: false,
         has_setback: false,
@@ -132,7 +132,7 @@ impl Cluster {
             silence: Duration::from_secs(silence.into()),
             round_trip: Duration::ZERO,
             stable_for: Duration::from_secs(stable_for.into()),
-            was_current: server.was_current,
+            short_lives: server.short_lives,
             failure: None,
             is_gone: matches!(self.size, Size::Elastic { .. }) && silence >= 2 && has_left,
             is_kept: self.size == Size::Elastic { cleans_up: false } && is_voter && !is_current && !has_left,
@@ -186,7 +186,7 @@ impl Cluster {
         self.servers.swap(0, next + 1);
         for server in &mut self.servers {
             server.health = if server.is_running() { Health::Behind } else { Health::Silent(0) };
-            (server.was_current, server.has_setback) = (false, false);
+            (server.short_lives, server.has_setback) = (0, false);
         }
         (self.servers[0].health, self.servers[0].gossip) = (STABLE, Gossip::Alive);
     }
@@ -202,7 +202,7 @@ impl Cluster {
             sharing.clone().count() == 2 && sharing.filter(|it| it.role == Role::Voter).count() == 1;
         for server in &mut self.servers {
             server.shares_node &= is_shared;
-            server.was_current &= server.role == Role::Learner;
+            server.short_lives = if server.is_member() { server.short_lives } else { 0 };
             server.health = match server.health {
                 Health::Current(_) if server.role == Role::Voter => STABLE,
                 Health::Current(_) if !server.is_member() => Health::Behind,

@@ -1,13 +1,15 @@
 //! The transitions between states.
 
 use super::super::Step;
-use super::cluster::{Cluster, Gossip, Health, Role, STABLE_SECONDS, Server, Size};
+use super::cluster::{Cluster, Gossip, Health, Role, STABLE, STABLE_SECONDS, Server, Size};
 
 /// What operators and faults do. The numbers are positions in the state before the event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Event {
     Start,
     Stop(usize),
+    /// A voter crashes twice, and comes back each time before the leader acts.
+    Flap(usize),
     Return(usize),
     ReturnEmpty(usize),
     Leave(usize),
@@ -20,6 +22,7 @@ impl Cluster {
     /// The events that can happen now, except those that take the quorum, after which no leader could act.
     pub(super) fn events(&self, servers_max: usize) -> Vec<Event> {
         let has_room = self.servers.len() < servers_max;
+        let may_replace = self.size != Size::Elastic { cleans_up: false };
         let mut events = vec![Event::Election];
         events.extend(has_room.then_some(Event::Start));
         if let Size::Fixed(_) = self.size {
@@ -31,6 +34,7 @@ impl Cluster {
             let (is_voter, is_running) = (server.role == Role::Voter, server.is_running());
             let possible = [
                 (Event::Stop(at), is_running && (!is_voter || self.tolerance(|it| it.is_running()) > 0)),
+                (Event::Flap(at), is_running && is_voter && at > 0 && may_replace),
                 (Event::Leave(at), is_running && is_voter && !is_any_leaving),
                 (Event::Return(at), !(is_running || is_voter && server.shares_node)),
                 (Event::ReturnEmpty(at), !is_running && is_voter && has_room && !is_any_shared),
@@ -47,6 +51,7 @@ impl Cluster {
         match event {
             Event::Start => next.servers.push(Server::NEW),
             Event::Stop(at) => next.servers[at].stop(),
+            Event::Flap(at) => next.servers[at].short_lives = 2,
             Event::Return(at) => {
                 (next.servers[at].health, next.servers[at].has_left) = (Health::Behind, false)
             }
@@ -80,6 +85,10 @@ impl Cluster {
                         server.role = Role::Voter;
                     } else if server.role == Role::Voter {
                         server.role = Role::Removed;
+                        // Its disk is gone, and the node's gossip is about its successor.
+                        if server.shares_node {
+                            server.gossip = Gossip::Nothing;
+                        }
                         if server.is_leaving {
                             server.leave();
                         }
@@ -120,6 +129,9 @@ impl Cluster {
 impl Server {
     /// The leader needs 800 ms to notice a stop. What it does until then is covered by the runs in which it acts first.
     fn stop(&mut self) {
+        if let Health::Current(..10) = self.health {
+            self.short_lives = 2.min(self.short_lives + 1);
+        }
         self.health = Health::Silent(u8::from(self.health != Health::Behind));
         self.is_leaving = false;
     }
@@ -143,9 +155,8 @@ impl Server {
         match (self.role, self.health) {
             (Role::Removed, Health::Behind) => self.role = Role::Spare,
             (Role::Removed | Role::Spare, _) => {}
-            (_, Health::Behind) => {
-                (self.health, self.was_current) = (Health::Current(STABLE_SECONDS[0]), true)
-            }
+            (_, Health::Behind) => self.health = Health::Current(STABLE_SECONDS[0]),
+            (_, Health::Current(9..)) => (self.health, self.short_lives) = (STABLE, 0),
             (_, Health::Current(now)) => self.health = Health::Current(after(now, &STABLE_SECONDS)),
             (Role::Voter, Health::Silent(now)) => self.health = Health::Silent(after(now, &[2, 10, 60])),
             (Role::Learner, Health::Silent(now)) => self.health = Health::Silent(after(now, &[2, 15])),
