@@ -60,6 +60,7 @@ class Exemption(enum.Enum):
     THREE_VOTERS = "a leave never takes a store of three voters below three"
     RENAME = "a renamed voter waits until enough other voters have accepted its name"
     DISAGREEMENT = "servers that disagree about bootstrap_expect create no store"
+    STOPPED = "stopped servers do not count toward bootstrap_expect"
     NOT_JOINED = "a server with bootstrap and join addresses creates no store before it has joined"
     SPLIT = "several servers with bootstrap share one store, where Consul runs several"
     LOST_STORE = "a lost store is not replaced by an empty one"
@@ -458,10 +459,12 @@ class Cluster:
 
     def exemption(self, consul_leaders: int) -> Exemption | None:
         down = [node for node in self.voter_nodes() if not node.is_running]
+        started = sum(node.is_server for node in self.nodes)
         reasons = {
             Exemption.SINGLE_STORE: self.origin != Origin.NEW,
             Exemption.NOT_JOINED: not self.voters and self.is_joining(),
             Exemption.DISAGREEMENT: not self.voters and len({node.expects for node in self.nodes} - {0}) > 1,
+            Exemption.STOPPED: not self.voters and any(len(self.servers()) < it <= started for it in self.expectations()),
             Exemption.RENAME: self.has_majority() and not self.has_quorum(),
             Exemption.SPLIT: bool(down) and (consul_leaders > 1 or sum(node.expects == 1 for node in self.nodes) > 1),
             Exemption.THREE_VOTERS: len(self.voters) == 3 and any(node.is_removed for node in down) and not self.has_majority(),
