@@ -94,6 +94,33 @@ fn a_lagging_replica_does_not_bring_back_a_revoked_token() {
 }
 
 #[test]
+fn a_lagging_replica_does_not_show_keys_that_a_policy_has_since_denied() {
+    let mut world = replicated_cluster(json!({}));
+    let policy = |prefix: &str| json!({"Name": "p", "Rules": format!(r#"key_prefix "{prefix}" {{ policy = "read" }}"#)});
+    let id = world.put_acl("policy", policy("p/"))["ID"].as_str().unwrap().to_owned();
+    let token = Token::of(&world.put_acl("token", json!({"Policies": [{"Name": "p"}]})));
+    for key in ["public", "secret"] {
+        assert_eq!(world.put(B, &format!("/v1/kv/p/{key}?token={ROOT}"), "x").status, 200);
+    }
+    let read =
+        |world: &mut World, what: &str| world.get(B, &format!("/v1/kv/p/{what}stale&token={}", token.secret));
+    assert_eq!(read(&mut world, "secret?").status, 200);
+    world.run(secs(1));
+    for other in [HOST, REPLICAS[1]] {
+        world.cut(REPLICAS[2], other);
+        world.cut(other, REPLICAS[2]);
+    }
+    world.run(secs(5));
+    world.put_acl(&format!("policy/{id}"), policy("p/public"));
+    world.run(secs(1));
+    assert_eq!(read(&mut world, "?keys&").json(), json!(["p/public"]));
+    [HOST, REPLICAS[1]].into_iter().for_each(|it| world.crash(it));
+    world.run(secs(10));
+    assert_eq!(read(&mut world, "?keys&").json(), json!(["p/public"]));
+    assert_eq!(["public?", "secret?"].map(|key| read(&mut world, key).status), [200, 500]);
+}
+
+#[test]
 fn a_replica_that_missed_a_revocation_gives_a_stale_backup_unless_the_down_policy_is_deny() {
     for (down_policy, alone) in [("extend-cache", 200), ("deny", 500)] {
         let mut world = replicated_cluster(json!({"access": {"api": true, "down_policy": down_policy}}));

@@ -124,7 +124,9 @@ impl Forwarder {
             (cache_key(request).map(|key| self.begin_read(request, key)), self.0.tracker.location().id);
         let copy = self.newest_replica_copy(&request.http, self.recent(request).is_some()).await;
         let copy = match copy {
-            Ok(copy) => copy.filter(|copy| copy.index >= wait_of(request).index),
+            Ok(copy) => copy.filter(|copy| {
+                copy.index >= wait_of(request).index && !self.is_withheld(&request.http, &copy.response)
+            }),
             Err(response) => {
                 return self.recall(request, None).or(Some(Found {
                     response,
@@ -145,6 +147,15 @@ impl Forwarder {
             read.put_if_newer(&store_id, Known { response: encoded, index, confirmed });
         }
         Some(Found { response, index, is_cached: false })
+    }
+
+    /// Whether this agent's rules deny some of the keys in a replica's response. The replica may have missed a change of a policy.
+    fn is_withheld(&self, request: &Request, response: &Response) -> bool {
+        let caller = self.0.gate.identify_for(request.credentials, Scope::Status);
+        // Only the replicas may know the token.
+        let has_rules = request.path.starts_with(KEYS) && !caller.is_rejected();
+        has_rules
+            && !bulk::run_now_if(response.body.exceeds(bulk::BYTES), || may_read(&caller, request, response))
     }
 
     fn begin_read<'a>(&'a self, request: &StoreRequest<'_>, key: &'a Bytes) -> PendingRead<'a> {
