@@ -59,6 +59,8 @@ struct History {
     matched: Option<LogId>,
     is_current: bool,
     short_lives: u8,
+    /// It was a voter when this leader took over, and has not failed since. It may have been healthy for long.
+    is_age_unknown: bool,
     stable_since: Instant,
 }
 
@@ -171,6 +173,7 @@ async fn observe(member: &Member) -> Infallible {
             let age = if *id == me { Some(Duration::ZERO) } else { acknowledged.map(|at| at.elapsed()) };
             let matched = metrics.replication.as_ref().and_then(|all| *all.get(id)?);
             let is_responding = age.is_some_and(|age| age < settings.current_within());
+            let is_voter = membership.voter_ids().any(|voter| voter == *id);
             let is_current = *id == me || is_responding && matched >= applied[0].1;
 
             let history = histories.entry(*id).or_insert(History {
@@ -178,14 +181,15 @@ async fn observe(member: &Member) -> Infallible {
                 matched,
                 is_current,
                 short_lives: 0,
+                is_age_unknown: is_voter,
                 stable_since: now,
             });
             history.heard =
                 age.and_then(|age| now.checked_sub(age)).map_or(history.heard, |at| at.max(history.heard));
             let was_current = std::mem::replace(&mut history.is_current, is_current);
             if was_current && history.heard - history.stable_since >= STABILIZATION_TIME {
-                history.short_lives = 0;
-            } else if was_current && !is_responding {
+                (history.short_lives, history.is_age_unknown) = (0, false);
+            } else if was_current && !is_responding && !std::mem::take(&mut history.is_age_unknown) {
                 history.short_lives = history.short_lives.saturating_add(1);
             }
             if was_current != is_current {
@@ -196,7 +200,6 @@ async fn observe(member: &Member) -> Infallible {
             if std::mem::replace(&mut history.matched, matched) < matched || matched >= metrics.last_applied {
                 link.failure = None;
             }
-            let is_voter = membership.voter_ids().any(|voter| voter == *id);
             let (node, silence) = (member.network.node_of(*id, node), now - history.heard);
             let is_silent = silence >= settings.current_within();
             Observed {

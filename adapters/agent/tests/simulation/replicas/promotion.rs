@@ -109,6 +109,26 @@ fn a_voter_that_keeps_crashing_loses_its_seat_to_a_healthy_server() {
 }
 
 #[test]
+fn a_voter_that_restarts_twice_after_an_election_keeps_its_seat() {
+    let (mut world, _) = cluster(&[3; 4], 3);
+    let (before, old) = (voters(&world), world.leader().unwrap());
+    let restart = |world: &mut World, host| {
+        world.crash(host);
+        world.run(secs(3));
+        world.start(host);
+        world.run(secs(3));
+    };
+    restart(&mut world, old);
+    let leader = world.leader().unwrap();
+    let is_follower =
+        |host: &usize| ![old, leader].contains(host) && before.contains(&world.hosts[*host].name);
+    let follower = (0..4).find(is_follower).unwrap();
+    (0..2).for_each(|_| restart(&mut world, follower));
+    world.run(secs(20));
+    assert_eq!(voters(&world), before);
+}
+
+#[test]
 fn a_spare_that_keeps_crashing_does_not_hold_up_a_leave() {
     let (mut world, _) = cluster(&[3; 3], 3);
     let crashing = launch_servers(&mut world, 1)[0];

@@ -46,7 +46,7 @@ impl Observed {
         self.silence.max(self.failure.as_ref().map_or(Duration::ZERO, |it| it.duration))
     }
 
-    /// One short life proves nothing: it may be an ordinary restart soon after an election.
+    /// One short life proves nothing: an operator may have restarted it twice.
     const fn keeps_crashing(&self) -> bool {
         self.short_lives > 1
     }
