@@ -184,6 +184,9 @@ pub trait Host: Send + Sync + 'static {
     /// As [`on_changes`](Self::on_changes), after all keys in this range were deleted.
     fn on_emptied(&self, keys: &RangeInclusive<Bytes>);
 
+    /// Follows the last [`on_changes`](Self::on_changes) of a log entry, with the resulting [`Store::sessions_index`].
+    fn on_applied(&self, _sessions_index: u64) {}
+
     /// Runs work that grows with the store on another thread, so that heartbeats continue.
     fn offload(&self, work: Box<dyn FnOnce() + Send>);
     /// A random number that no other replica will draw.

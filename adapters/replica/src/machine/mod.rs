@@ -284,6 +284,7 @@ impl Machine {
             for run in changes {
                 contents::report(run, &*machine.0.host, is_recent);
             }
+            machine.0.host.on_applied(store.sessions_index());
             drop(applying);
             // Later writes need not wait until the deleted entries are freed.
             old.into_iter().for_each(|old| machine.0.host.offload(Box::new(move || drop(old))));

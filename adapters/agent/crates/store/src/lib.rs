@@ -257,15 +257,7 @@ impl StoreBackend {
             return it.end(id).await;
         }
         let is_large = self.peek(|store| holds_many_locks(store, id)) == Some(true);
-        let destroy = self.write(is_large, move |store, now, _, _| {
-            let commit = store.destroy_session(now, id);
-            Ok((commit.as_ref().map(|it| it.index), commit))
-        });
-        // A commit is acknowledged only after the indexes have followed it.
-        if let Some(index) = destroy.await? {
-            self.with_indexes(|it| it.sessions_by_node().on_followed(index));
-        }
-        Ok(())
+        self.write(is_large, move |store, now, _, _| Ok(((), store.destroy_session(now, id)))).await
     }
 
     /// The size of a store on this host. etcd reports its own metrics.

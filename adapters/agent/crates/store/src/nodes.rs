@@ -1,6 +1,5 @@
 //! An index of sessions by node and check.
 
-use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use tidings_agent_catalog::SERF_HEALTH;
@@ -21,10 +20,8 @@ pub(super) struct Nodes {
     on: BTreeMap<String, OnNode>,
     /// The node and the checks of each session.
     of: HashMap<SessionId, (String, Vec<String>)>,
-    /// The number of sessions, including those without a node.
-    count: usize,
-    /// The last change of sessions that this index is known to have. The end of a session does not tell its index.
-    followed: Cell<u64>,
+    /// The [`Store::sessions_index`] that this index matches. `None` in the middle of a commit that changes sessions.
+    sessions_index: Option<u64>,
 }
 
 #[derive(Default)]
@@ -37,7 +34,7 @@ impl Nodes {
     pub(super) fn of(store: &Store) -> Nodes {
         let mut nodes = Nodes::default();
         store.sessions().for_each(|session| nodes.begin(session));
-        nodes.on_followed(store.sessions_index());
+        nodes.finish_commit(store.sessions_index());
         nodes
     }
 
@@ -52,8 +49,7 @@ impl Nodes {
     }
 
     pub(super) fn begin(&mut self, session: &Session) {
-        self.count += 1;
-        self.on_followed(session.create_index);
+        self.sessions_index = None;
         // A session without a node does not depend on the catalog.
         if session.node.is_empty() {
             return;
@@ -68,7 +64,7 @@ impl Nodes {
     }
 
     pub(super) fn end(&mut self, id: SessionId) {
-        self.count = self.count.saturating_sub(1);
+        self.sessions_index = None;
         let Some((node, checks)) = self.of.remove(&id) else { return };
         let Some(on) = self.on.get_mut(&node) else { return };
         on.all.remove(&id);
@@ -85,23 +81,15 @@ impl Nodes {
         }
     }
 
-    /// Records that this index has all changes up to a commit that began or ended a session.
-    pub(super) fn on_followed(&self, index: u64) {
-        self.followed.set(self.followed.get().max(index));
-    }
-
-    /// Takes the result of a scan: no session in `store` was created after `newest`.
-    pub(super) fn on_scanned(&self, store: &Store, newest: u64) {
-        // If this index has seen all of these sessions begin, and has no others, it has also seen every end.
-        if self.followed.get() >= newest && self.count == store.session_count() {
-            self.on_followed(store.sessions_index());
-        }
+    /// Records that all changes of a commit have been followed. `index` is used only if some of them concerned sessions.
+    pub(super) fn finish_commit(&mut self, index: u64) {
+        self.sessions_index.get_or_insert(index);
     }
 
     /// A node's sessions in the order of their IDs. `None`: they are more than `max`, or this index may differ from
     /// `store`, which it follows with a short delay.
     pub(super) fn sessions_on(&self, store: &Store, node: &str, max: usize) -> Option<Vec<Session>> {
-        let is_current = self.followed.get() == store.sessions_index() && self.count == store.session_count();
+        let is_current = self.sessions_index == Some(store.sessions_index());
         let ids = self.on.get(node).map(|on| &on.all);
         (is_current && ids.is_none_or(|ids| ids.len() <= max))
             .then(|| ids.into_iter().flatten().filter_map(|id| store.session(*id).cloned()).collect())
@@ -171,18 +159,20 @@ mod tests {
 
         // The number of sessions stays the same.
         let (begun, ended) = (begin(&mut store, 4, "a"), store.destroy_session(Time::ZERO, id(3)).unwrap());
-        for commit in [&begun, &ended] {
-            nodes.on_scanned(&store, begun.index);
+        for commit in [begun, ended] {
             assert_eq!(listed(&nodes, &store), None, "the index is behind");
             nodes.follow(&commit.changes);
+            assert_eq!(listed(&nodes, &before), None, "the commit may have more changes");
+            nodes.finish_commit(commit.index);
         }
-        nodes.on_scanned(&store, begun.index);
         assert_eq!(listed(&nodes, &store), Some(vec![id(1), id(4)]));
         assert_eq!(listed(&nodes, &before), None, "the index is ahead");
-        nodes.follow(&begin(&mut store, 5, "b").changes);
-        assert_eq!(listed(&nodes, &store), Some(vec![id(1), id(4)]));
-        nodes.follow(&begin(&mut store, 6, "a").changes);
-        assert_eq!(listed(&nodes, &store), None, "there are too many");
+        for (n, node, expected) in [(5, "b", Some(vec![id(1), id(4)])), (6, "a", None)] {
+            let commit = begin(&mut store, n, node);
+            nodes.follow(&commit.changes);
+            nodes.finish_commit(commit.index);
+            assert_eq!(listed(&nodes, &store), expected, "at most two are listed");
+        }
     }
 
     #[test]

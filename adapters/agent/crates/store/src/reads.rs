@@ -243,13 +243,8 @@ impl StoreBackend {
                 self.with_indexes(|it| it.sessions_by_node().sessions_on(store, node, bulk::ITEMS));
             sessions.map(|sessions| result(store, sessions)).ok_or_else(|| Snapshot::of(store))
         };
-        let scan = |store: &Store| {
-            let mut newest = 0;
-            let all = store.sessions().inspect(|it| newest = newest.max(it.create_index));
-            let sessions = all.filter(|it| it.node == node).cloned().collect();
-            self.with_indexes(|it| it.sessions_by_node().on_scanned(store, newest));
-            result(store, sessions)
-        };
+        let scan =
+            |store: &Store| result(store, store.sessions().filter(|it| it.node == node).cloned().collect());
         match self.view(Some(&ReadTarget::Sessions).zip(since), stale, look_up).await? {
             Some(Ok(found)) => Ok(found),
             Some(Err(store)) => Ok(bulk::run_if(store.session_count() > bulk::ITEMS, || scan(&store)).await),

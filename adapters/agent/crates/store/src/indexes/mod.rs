@@ -55,6 +55,11 @@ impl Indexes {
         self.holders.follow(changes, since);
     }
 
+    /// See [`Nodes::finish_commit`].
+    pub(super) fn finish_commit(&mut self, index: u64) {
+        self.nodes.finish_commit(index);
+    }
+
     /// As [`follow`](Self::follow), after all keys in a range were deleted.
     pub(super) fn follow_emptied(&mut self, keys: &RangeInclusive<Bytes>) {
         self.watchers.wake_range(keys);

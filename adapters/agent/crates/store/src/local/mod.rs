@@ -296,10 +296,9 @@ impl Shared {
 
     /// Updates the indexes for commits that have become visible.
     fn follow(&self, commits: impl IntoIterator<Item = Commit>) {
-        let mut changes = commits.into_iter().flat_map(|commit| commit.changes).peekable();
-        while changes.peek().is_some() {
-            let some = Vec::from_iter(changes.by_ref().take(bulk::ITEMS));
-            lock(&self.indexes).follow(&some, Since::At);
+        for commit in commits {
+            commit.changes.chunks(bulk::ITEMS).for_each(|some| lock(&self.indexes).follow(some, Since::At));
+            lock(&self.indexes).finish_commit(commit.index);
         }
     }
 }

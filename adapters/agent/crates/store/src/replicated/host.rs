@@ -176,6 +176,10 @@ impl Host for AgentHost {
         lock(&self.indexes).follow_emptied(keys);
     }
 
+    fn on_applied(&self, sessions_index: u64) {
+        lock(&self.indexes).finish_commit(sessions_index);
+    }
+
     fn offload(&self, work: Box<dyn FnOnce() + Send>) {
         // A replica that is dropped with its runtime has nothing left to protect from delays.
         if tokio::runtime::Handle::try_current().is_ok() {
