@@ -69,7 +69,7 @@ pub(crate) async fn run(operator: Operator, request: Request) -> Result<RemovalS
     let (announced, is_removed_at_once) = (store.store_on(&request.name), store.force_leave(&request.name));
     let result = control.remove(request.name.clone(), request.prune).await;
     // The store of a host that had only just crashed is removed when the host has left.
-    let store_removed = is_removed_at_once || announced.is_some_and(|id| store.is_removed(&id));
+    let store_removed = is_removed_at_once || announced.is_some_and(|id| store.settle_removal(&id));
     match result {
         Ok(report) => Ok(RemovalSummary { store_removed, ..report.into() }),
         // Agents remember a store after its host was reaped.

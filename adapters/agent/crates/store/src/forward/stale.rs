@@ -153,9 +153,7 @@ impl Forwarder {
     fn is_withheld(&self, request: &Request, response: &Response) -> bool {
         let caller = self.0.gate.identify_for(request.credentials, Scope::Status);
         // Only the replicas may know the token.
-        let has_rules = request.path.starts_with(KEYS) && !caller.is_rejected();
-        has_rules
-            && !bulk::run_now_if(response.body.exceeds(bulk::BYTES), || may_read(&caller, request, response))
+        request.path.starts_with(KEYS) && !caller.is_rejected() && !may_read(&caller, request, response)
     }
 
     fn begin_read<'a>(&'a self, request: &StoreRequest<'_>, key: &'a Bytes) -> PendingRead<'a> {
@@ -279,7 +277,7 @@ impl Forwarder {
         let (known, request) = (self.recent(request).filter(|it| Some(it.index) > above)?, &*request.http);
         let response = read_answer(&known.response).ok()?;
         let caller = self.0.gate.identify_for(request.credentials, Scope::Status);
-        if !bulk::run_now_if(response.body.exceeds(bulk::BYTES), || may_read(&caller, request, &response)) {
+        if !may_read(&caller, request, &response) {
             return None;
         }
         caller.record(
@@ -316,7 +314,12 @@ impl Drop for Watch<'_> {
     }
 }
 
+/// Whether the caller may read every key in the response.
 fn may_read(caller: &Caller, request: &Request, response: &Response) -> bool {
+    bulk::run_now_if(response.body.exceeds(bulk::BYTES), || sees_all_keys(caller, request, response))
+}
+
+fn sees_all_keys(caller: &Caller, request: &Request, response: &Response) -> bool {
     #[derive(Deserialize)]
     struct Entry {
         #[serde(rename = "Key")]

@@ -38,8 +38,9 @@ impl StoreTracker {
         stores.find(|store| store.hosts().iter().any(|it| it == host)).map(|store| store.id)
     }
 
-    /// Whether the store with this ID has been removed, by this agent or another one.
-    pub fn is_removed(&self, id: &str) -> bool {
+    /// Applies the `force-leave`s of hosts that have left by now. Returns whether the store with this ID has been removed, by
+    /// this agent or another one.
+    pub fn settle_removal(&self, id: &str) -> bool {
         let Some(context) = self.0.context.get() else { return false };
         let mut tracking = lock(&self.0.tracking);
         tracking.settle_forced_leaves(context);
