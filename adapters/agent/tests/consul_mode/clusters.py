@@ -459,7 +459,7 @@ class Cluster:
 
     def exemption(self, consul_leaders: int) -> Exemption | None:
         down = [node for node in self.voter_nodes() if not node.is_running]
-        started = sum(node.is_server for node in self.nodes)
+        started = sum(node.is_server and not node.is_removed for node in self.nodes)
         reasons = {
             Exemption.SINGLE_STORE: self.origin != Origin.NEW,
             Exemption.NOT_JOINED: not self.voters and self.is_joining(),
