@@ -149,6 +149,11 @@ pub trait Host: Send + Sync + 'static {
     /// Passes a message to [`Replica::handle`](crate::Replica::handle) on another node, and returns the response. Fails
     /// when that node has been silent for a few seconds.
     fn call<'a>(&'a self, node: &'a str, lane: Lane, message: Bytes) -> BoxFuture<'a, io::Result<Bytes>>;
+    /// The time since a connection for [`Lane::Control`] to this node last broke or could not be opened. This reveals a
+    /// restart that fits between two heartbeats.
+    fn since_disconnect(&self, _node: &str) -> Option<Duration> {
+        None
+    }
 
     /// The contents of a file, if it exists.
     fn read(&self, file: File) -> BoxFuture<'_, io::Result<Option<Bytes>>>;

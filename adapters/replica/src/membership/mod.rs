@@ -172,7 +172,14 @@ async fn observe(member: &Member) -> Infallible {
             let acknowledged = metrics.heartbeat.as_ref().and_then(|all| all.get(id)?.as_ref());
             let age = if *id == me { Some(Duration::ZERO) } else { acknowledged.map(|at| at.elapsed()) };
             let matched = metrics.replication.as_ref().and_then(|all| *all.get(id)?);
-            let is_responding = age.is_some_and(|age| age < settings.current_within());
+            let node = member.network.node_of(*id, node);
+            // The margin makes even the fastest restart last for a round of this loop.
+            let has_reconnected = |age| {
+                let since_disconnect = member.shared.host.since_disconnect(&node);
+                since_disconnect.is_none_or(|time| time > age + settings.heartbeat * 2)
+            };
+            let is_responding =
+                age.is_some_and(|age| age < settings.current_within() && has_reconnected(age));
             let is_voter = membership.voter_ids().any(|voter| voter == *id);
             let is_current = *id == me || is_responding && matched >= applied[0].1;
 
@@ -200,7 +207,7 @@ async fn observe(member: &Member) -> Infallible {
             if std::mem::replace(&mut history.matched, matched) < matched || matched >= metrics.last_applied {
                 link.failure = None;
             }
-            let (node, silence) = (member.network.node_of(*id, node), now - history.heard);
+            let silence = now - history.heard;
             let is_silent = silence >= settings.current_within();
             Observed {
                 is_kept: is_voter

@@ -108,6 +108,45 @@ fn a_voter_that_keeps_crashing_loses_its_seat_to_a_healthy_server() {
     assert_eq!(voters(&world), before);
 }
 
+/// Restarts servers at once after each 4 s of life, as a service manager does.
+fn fast_crash_loop(world: &mut World, hosts: &[usize], times: usize, mut check: impl FnMut(&World)) {
+    for _ in 0..times {
+        world.run(secs(4));
+        check(world);
+        for host in hosts {
+            world.crash(*host);
+            world.start(*host);
+        }
+    }
+}
+
+#[test]
+fn servers_that_restart_at_once_after_each_crash_never_vote() {
+    for heartbeat in ["100ms", "500ms"] {
+        let mut config = server(3);
+        config["store_heartbeat"] = heartbeat.into();
+        let mut world = World::new(1, None);
+        (0..3).for_each(|host| _ = world.launch(&format!("n{host}"), config.clone()));
+        await_voters(&mut world, 3);
+        let before = voters(&world);
+        let crashing = [3, 4].map(|host| world.launch(&format!("n{host}"), config.clone()));
+        fast_crash_loop(&mut world, &crashing, 20, |world| assert_eq!(voters(world), before, "{heartbeat}"));
+        world.run(secs(30));
+        await_voters(&mut world, 5);
+    }
+}
+
+#[test]
+fn a_voter_that_restarts_at_once_after_each_crash_loses_its_seat() {
+    let (mut world, _) = cluster(&[3; 4], 3);
+    let leader = world.leader().unwrap();
+    let crashing = world.healthy_voters().unwrap().into_iter().find(|host| *host != leader).unwrap();
+    world.run(secs(10));
+    fast_crash_loop(&mut world, &[crashing], 7, |_| {});
+    assert!(!voters(&world).contains(&world.hosts[crashing].name), "{:?}", voters(&world));
+    await_voters(&mut world, 3);
+}
+
 #[test]
 fn a_voter_that_restarts_twice_after_an_election_keeps_its_seat() {
     let (mut world, _) = cluster(&[3; 4], 3);
@@ -134,8 +173,14 @@ fn a_spare_that_keeps_crashing_does_not_hold_up_a_leave() {
     let crashing = launch_servers(&mut world, 1)[0];
     let leave = world.shared.send(0, "PUT", "/v1/agent/leave", "");
     crash_loop(&mut world, crashing, 4);
-    // The warning says that no spare has taken the seat.
     let reply = world.reply(leave);
+    let reason = "new4 cannot join, because it has not stayed healthy. To leave anyway, use -force";
+    assert!(reply.status == 500 && reply.text().contains(reason), "{reply:?}");
+
+    // Without the spare, the leave succeeds. The warning says that nobody has taken the seat.
+    world.retire(crashing);
+    world.run(secs(5));
+    let reply = world.put(0, "/v1/agent/leave", "");
     assert!(reply.status == 200 && reply.headers.contains_key("x-tidings-warning"), "{reply:?}");
 }
 

@@ -31,7 +31,7 @@ pub(super) struct Observed {
     pub(super) round_trip: Duration,
     /// The time since `state.is_current` last changed, or since this leader first saw the member.
     pub(super) stable_for: Duration,
-    /// How many times in a row it has gone silent before it had been up to date for [`STABILIZATION_TIME`].
+    /// How many times in a row it has gone silent or lost its connection before it had been up to date for [`STABILIZATION_TIME`].
     pub(super) short_lives: u8,
     pub(super) failure: Option<Failure>,
     /// Its node has left the cluster, and it is silent. Only an elastic leader takes that into account.

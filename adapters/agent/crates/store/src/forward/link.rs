@@ -64,6 +64,8 @@ pub(super) struct Contact {
     pub(super) span: Option<Span>,
     /// The last channel has failed, and no other has been opened since.
     pub(super) is_lost: bool,
+    /// When a channel last broke or could not be opened.
+    lost_at: Option<Instant>,
 }
 
 /// One attempt to open a channel, and the channel that results from it.
@@ -98,6 +100,11 @@ impl Link {
 
     pub(super) fn contact(&self) -> Contact {
         *lock(&self.contact)
+    }
+
+    /// The time since a channel last broke or could not be opened.
+    pub(crate) fn since_loss(&self) -> Option<Duration> {
+        self.contact().lost_at.map(|at| at.elapsed())
     }
 
     /// The open channel to a store. `None`: its host does not offer one.
@@ -263,7 +270,10 @@ impl Task {
             // The channel to the new leader may be open already.
             Err(error) => (error, None, Duration::ZERO),
         };
-        is_lost.inspect(|is_lost| lock(&self.contact).is_lost = *is_lost);
+        if let Some(is_lost) = is_lost {
+            let contact = &mut *lock(&self.contact);
+            (contact.is_lost, contact.lost_at) = (is_lost, is_lost.then(Instant::now).or(contact.lost_at));
+        }
         commands.close();
         while let Ok(command) = commands.try_recv() {
             self.on_command(command);
@@ -321,7 +331,8 @@ impl Task {
 
     fn on_heard(&mut self) {
         self.span.heard = Instant::now();
-        *lock(&self.contact) = Contact { span: Some(self.span), is_lost: false };
+        let mut contact = lock(&self.contact);
+        (contact.span, contact.is_lost) = (Some(self.span), false);
         for (id, body) in self.held.drain(..) {
             self.outbox.push(Message::Body(id, body), Priority::Urgent, Some(id));
         }

@@ -109,6 +109,10 @@ impl Host for AgentHost {
         Box::pin(self.transport.call(self.agent().0.node(), self.agent().1.tls(), node, lane, message))
     }
 
+    fn since_disconnect(&self, node: &str) -> Option<Duration> {
+        self.transport.since_disconnect(node)
+    }
+
     fn read(&self, file: File) -> BoxFuture<'_, io::Result<Option<Bytes>>> {
         Box::pin(self.files.read(file))
     }

@@ -7,6 +7,7 @@
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 use std::{fmt, io};
 
 use bytes::Bytes;
@@ -95,6 +96,11 @@ impl Transport {
         };
         let opened = self.crypt(response, move |seal, response| seal.open(purpose, response)).await?;
         opened.map_err(|error| io::Error::other(self.reject(to, &error)))
+    }
+
+    /// See [`Host::since_disconnect`](tidings_replica::Host::since_disconnect).
+    pub(super) fn since_disconnect(&self, to: &str) -> Option<Duration> {
+        lock(&self.links).get(&(to.to_owned(), Lane::Control))?.since_loss()
     }
 
     fn link(&self, node: &Handle, tls: &StoreTls, to: &str, lane: Lane) -> io::Result<Arc<Link>> {
