@@ -141,7 +141,6 @@ fn harmless_input_is_accepted_with_a_warning() {
             r#"{"limits": {"grpc_max_conns_per_client": 9, "http_max_request_body_size": 1048576}}"#,
             "no effect",
         ),
-        (r#"{"server": true, "leave_on_terminate": true}"#, "keeps its vote"),
         (r#"{"token_dirs": "/run/secrets", "audit": {"rpc_enabled": false}}"#, "no effect"),
         (r#"{"service": {"name": "a", "ai": {"role": "mcp-server"}}}"#, "AI is ignored"),
         (

@@ -1,6 +1,7 @@
 //! Which servers become voters, and when.
 
-use serde_json::json;
+use serde_json::{Value, json};
+use tidings_agent_daemon::agent::signals::AgentSignal;
 
 use super::servers::{await_voters, cluster, server};
 use super::status;
@@ -210,4 +211,70 @@ fn the_status_says_how_to_replace_a_voter_that_autopilot_must_keep() {
     await_advice(&mut world, client, "CleanupDeadServers is off: start it, or run `tidings force-leave n2`");
     assert_eq!(world.put(client, "/v1/agent/force-leave/n2", "").status, 200);
     await_voters(&mut world, 3);
+}
+
+fn leaving_server() -> Value {
+    let mut config = server(3);
+    config["consul"]["leave_on_terminate"] = true.into();
+    config
+}
+
+fn launch_leaving_servers(world: &mut World, count: usize) {
+    (0..count).for_each(|_| _ = world.launch(&format!("n{}", world.hosts.len()), leaving_server()));
+}
+
+/// Returns a store with the key `x`, and a client.
+fn leaving_cluster(servers: usize) -> (World, usize) {
+    let mut world = World::new(1, None);
+    launch_leaving_servers(&mut world, servers);
+    let client = world.launch("client", json!({"consul": {}}));
+    await_voters(&mut world, servers);
+    world.set(client, "x", "kept");
+    (world, client)
+}
+
+#[test]
+fn with_leave_on_terminate_old_servers_can_be_stopped_in_quick_succession() {
+    for (head_start, gap) in [(2, 0), (2, 3), (15, 0), (15, 3)] {
+        let (mut world, client) = leaving_cluster(3);
+        launch_leaving_servers(&mut world, 3);
+        world.run(secs(head_start));
+        for old in 0..3 {
+            world.signal(old, AgentSignal::Terminate);
+            world.run(secs(gap));
+        }
+        (0..3).for_each(|old| world.await_exit(old));
+        await_voters(&mut world, 3);
+        assert_eq!(voters(&world), ["n4", "n5", "n6"], "{head_start} s, {gap} s");
+        assert_eq!(world.value(client, "x"), "kept");
+    }
+}
+
+#[test]
+fn with_leave_on_terminate_a_store_survives_a_restart_of_all_servers() {
+    for servers in [3, 5] {
+        let (mut world, client) = leaving_cluster(servers);
+        (0..servers).for_each(|host| world.signal(host, AgentSignal::Terminate));
+        (0..servers).for_each(|host| world.await_exit(host));
+        let stayed = (0..servers).filter(|host| world.count_logged(*host, "This server cannot leave") > 0);
+        assert!(stayed.count() >= 2, "{servers} servers");
+        world.run(secs(70));
+        (0..servers).for_each(|host| world.start(host));
+        await_voters(&mut world, servers);
+        assert_eq!(world.value(client, "x"), "kept");
+    }
+}
+
+#[test]
+fn a_second_signal_ends_a_handover() {
+    let (mut world, client) = leaving_cluster(3);
+    launch_leaving_servers(&mut world, 1);
+    world.signal(0, AgentSignal::Terminate);
+    world.run(secs(4));
+    assert!(world.is_running(0));
+    world.signal(0, AgentSignal::Terminate);
+    world.run(secs(2));
+    assert!(!world.is_running(0));
+    await_voters(&mut world, 3);
+    assert_eq!(world.value(client, "x"), "kept");
 }

@@ -167,11 +167,6 @@ impl<'a> Translator<'a> {
                 _ => {}
             }
         }
-        if self.is_server() && !self.is_dev && self.consul.switch("leave_on_terminate") == Some(true) {
-            let text = "leave_on_terminate has no effect on a server, which keeps its vote when it is stopped. To remove \
-                        a server, run `tidings leave` before you stop it";
-            self.warnings.push(text.to_owned());
-        }
         let (is_server, ours) = (self.is_server(), &mut self.ours);
         ours.set("cluster_name", CLUSTER_NAME);
         ours.set("rpc_addr", "off");

@@ -151,8 +151,12 @@ impl MainLoop<'_> {
             return Exit { status: signals::exit_status(), left: false };
         }
         self.outputs.out.headline("Gracefully shutting down agent...");
+        let may_leave = task::select! {
+            may_leave = self.release_store(agent) => may_leave,
+            () = another_signal(signals) => return Exit { status: 1, left: false },
+        };
         let leave = async {
-            if agent.control().store().hosts_needed_store() {
+            if !may_leave {
                 return self.stop_store(agent).await;
             }
             if let Err(error) = agent.control().leave_at_once().await {
@@ -168,6 +172,26 @@ impl MainLoop<'_> {
         }
         self.wait_for_handlers(agent, signals).await;
         Exit { status: 0, left: true }
+    }
+
+    /// Returns whether the store can do without this agent after a signal. A server in Consul mode first hands over its vote,
+    /// because signals make it leave only if its operator has asked for that.
+    async fn release_store(&self, agent: &Agent) -> bool {
+        let control = agent.control();
+        if !control.store().hosts_needed_store() {
+            return true;
+        }
+        let is_asked = self.config.registry.consul.is_server && !control.stops_instead_of_leaving();
+        let Some(replica) = agent.parts.replica().filter(|_| is_asked) else { return false };
+        self.log.info(
+            "store",
+            format_args!("Handing over this server's vote. Send another signal to stop at once"),
+        );
+        let departed = replica.prepare_leave().await;
+        if let Err(error) = &departed {
+            self.log.warn("store", format_args!("This server cannot leave, because {error}"));
+        }
+        departed.is_ok()
     }
 
     /// Takes the place of a leave on the store host. A leave would remove the store, but a signal usually means a reboot.
