@@ -8,7 +8,7 @@ use std::sync::Mutex;
 
 use tidings_agent_runtime::util::mutex::lock;
 use tidings_core::store::{Commit, Condition, Entry, Operation, RESERVED, Session, Store};
-use tidings_replica::{Room, Size};
+use tidings_replica::{KEEP_FAILED_VOTERS, Room, Size};
 
 use super::acl_keys;
 use super::backup::QUERIES_VERSION;
@@ -16,8 +16,9 @@ use super::types::StoreError;
 
 /// The last part of the key in which a lock with several holders lists them.
 pub(super) const HOLDERS: &[u8] = b".lock";
-/// Small records that every change to ACLs or prepared queries rewrites, even a delete. They must not get it rejected.
-const BOOKKEEPING: [&[u8]; 3] = [acl_keys::STATE, acl_keys::REVISION, QUERIES_VERSION];
+/// Small records that a full store must still accept. Every change to ACLs or prepared queries rewrites one, even a delete.
+/// The last one can keep a voter from being replaced by a server with a larger disk.
+const BOOKKEEPING: [&[u8]; 4] = [acl_keys::STATE, acl_keys::REVISION, QUERIES_VERSION, KEEP_FAILED_VOTERS];
 /// Sessions and locks may exceed the limit by a sixteenth, or by this many bytes if that is more.
 const LOCK_RESERVE_MIN: u64 = 256 << 10;
 

@@ -66,3 +66,16 @@ fn a_transaction_can_replace_a_tree_with_a_smaller_one() {
         assert_eq!(world.put(A, &format!("/v1/txn?token={ROOT}"), operations).status, status);
     }
 }
+
+#[test]
+fn the_cleanup_of_dead_servers_can_be_turned_on_without_room_to_compact() {
+    let mut world = cluster(json!({}));
+    let path = format!("/v1/operator/autopilot/configuration?token={ROOT}");
+    assert_eq!(world.put(A, &path, json!({"CleanupDeadServers": false})).status, 200);
+    world.disk(HOST, |disk| disk.capacity = Some(disk.used() + 100));
+    world.run(secs(4));
+    assert_eq!(world.put(A, &format!("/v1/kv/a?token={ROOT}"), "1").status, 500);
+    let reply = world.put(A, &path, json!({"CleanupDeadServers": true}));
+    assert_eq!(reply.status, 200, "{reply:?}");
+    assert_eq!(world.get(A, &path).json()["CleanupDeadServers"], true);
+}
