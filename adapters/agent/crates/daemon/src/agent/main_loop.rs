@@ -153,7 +153,7 @@ impl MainLoop<'_> {
         self.outputs.out.headline("Gracefully shutting down agent...");
         let may_leave = task::select! {
             may_leave = self.release_store(agent) => may_leave,
-            () = another_signal(signals) => return Exit { status: 1, left: false },
+            () = stop_signal(signals) => return Exit { status: 1, left: false },
         };
         let leave = async {
             if !may_leave {
@@ -269,6 +269,11 @@ pub(crate) async fn leave_during_join(
 
 async fn another_signal(signals: &mut Signals) {
     while signals.next().await == AgentSignal::Metrics {}
+}
+
+/// As [`another_signal`], for a wait that is long enough to meet a routine reload.
+async fn stop_signal(signals: &mut Signals) {
+    while matches!(signals.next().await, AgentSignal::Metrics | AgentSignal::Reload) {}
 }
 
 /// Returns only when the join retries are exhausted.
