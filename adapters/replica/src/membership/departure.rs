@@ -102,7 +102,7 @@ pub(crate) fn decide(member: &Member, replica: u64) -> io::Result<LeaveStep> {
         Some(Step::NoSpare(_)) if is_settled => {
             let voters = roster.members.iter().filter(|it| it.state.is_voter);
             let others = voters.clone().filter(|it| it.state.replica != replica && it.is_working(settings));
-            let others = others.map(|it| it.state.replica).collect();
+            let others = others.filter(|it| !it.keeps_crashing()).map(|it| it.state.replica).collect();
             match [&[][..], &roster.broken_links]
                 .map(|links| spare_votes(voters.clone().count(), &others, links))
             {

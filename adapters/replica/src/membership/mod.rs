@@ -211,7 +211,7 @@ async fn observe(member: &Member) -> Infallible {
             let is_silent = silence >= settings.current_within();
             Observed {
                 is_kept: is_voter
-                    && !is_current
+                    && (!is_current || history.short_lives > 0)
                     && keeps_failed_voters(member)
                     && !member.shared.host.has_left(&node),
                 is_gone: settings.is_elastic && is_silent && member.shared.host.has_left(&node),
@@ -219,17 +219,18 @@ async fn observe(member: &Member) -> Infallible {
                 silence,
                 round_trip: link.round_trips.median(),
                 stable_for: now - history.stable_since,
-                short_lives: match history.short_lives {
-                    1.. if is_voter && keeps_failed_voters(member) => 0,
-                    count => count,
-                },
+                short_lives: history.short_lives,
                 failure: link.failure.clone(),
             }
         };
         let mut members: Vec<Observed> = membership.nodes().map(observe).collect();
         members.sort_by(|a, b| a.state.node.cmp(&b.state.node));
-        let (states, cluster) =
-            (Vec::from_iter(members.iter().map(|it| it.state.clone())), member.shared.host.cluster());
+        // Health checks must not pass between two crashes.
+        let published = |it: &Observed| MemberState {
+            is_current: it.state.is_current && !it.keeps_crashing(),
+            ..it.state.clone()
+        };
+        let (states, cluster) = (Vec::from_iter(members.iter().map(published)), member.shared.host.cluster());
         let broken_links = tolerance::broken_links(&states, &cluster.peers);
         let failure_tolerance = failure_tolerance(membership, &states, &broken_links);
         lock(&member.roster).broken_links.clone_from(&broken_links);
@@ -301,6 +302,12 @@ fn stabilization_of(node: &str) -> String {
     format!("{node} to stay healthy for {} s", STABILIZATION_TIME.as_secs())
 }
 
+fn crash_loop_advice(member: &Member) -> Option<String> {
+    let roster = lock(&member.roster);
+    let node = &roster.members.iter().find(|it| it.state.is_voter && it.keeps_crashing())?.state.node;
+    Some(format!("{node} keeps restarting or losing its connection: check its log"))
+}
+
 async fn change(member: &Member) -> Infallible {
     let (shared, mut setbacks) = (&member.shared, BTreeMap::new());
     // The removed replica that should become a spare, and since when.
@@ -311,12 +318,15 @@ async fn change(member: &Member) -> Infallible {
         let membership = member.metrics().membership_config;
         let Some(step) = next_step(member, membership.membership(), &mut setbacks) else { continue };
         let name = |id: &u64| membership.get_node(id).map_or("", String::as_str);
-        shared.set_waiting(match &step {
+        let waiting = match &step {
             Step::Await(node) | Step::AwaitSpare(node) => Some(format!("waiting for {node} to catch up")),
             Step::AwaitStable(node) => Some(format!("waiting for {}", stabilization_of(node))),
             Step::NoSpare(Some(reason)) | Step::Kept(reason) | Step::Blocked(reason) => Some(reason.clone()),
             _ => None,
-        });
+        };
+        shared.set_waiting(
+            crash_loop_advice(member).into_iter().chain(waiting).reduce(|a, b| format!("{a}; {b}")),
+        );
         let mut set_back = |node: &str, reason: String, pause: Duration| {
             shared.log(Level::Warn, format_args!("Failed to add the spare {node} to the store: {reason}"));
             setbacks.insert(node.to_owned(), Setback { reason, retry_at: Instant::now() + pause });

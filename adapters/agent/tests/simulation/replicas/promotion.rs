@@ -149,6 +149,24 @@ fn a_voter_that_restarts_at_once_after_each_crash_loses_its_seat() {
 }
 
 #[test]
+fn a_voter_in_a_crash_loop_is_not_reported_as_healthy() {
+    for cleans_up in [true, false] {
+        let (mut world, client) = cluster(&[3; 3], 3);
+        world.put(client, "/v1/operator/autopilot/configuration", json!({"CleanupDeadServers": cleans_up}));
+        let leader = world.leader().unwrap();
+        let (crashing, other) = ((leader + 1) % 3, (leader + 2) % 3);
+        fast_crash_loop(&mut world, &[crashing], 4, |_| {});
+        world.run(secs(3));
+        assert_eq!(world.get(client, "/v1/status/redundancy").status, 503);
+        let advice = status(&mut world, client)["problem"]["advice"].to_string();
+        assert!(advice.contains(&format!("n{crashing} keeps restarting")), "{advice}");
+        assert_eq!(world.put(other, "/v1/agent/leave", "").status, 500);
+        world.run(secs(8));
+        assert_eq!(world.get(client, "/v1/status/redundancy").status, 200);
+    }
+}
+
+#[test]
 fn a_voter_that_restarts_twice_after_an_election_keeps_its_seat() {
     let (mut world, _) = cluster(&[3; 4], 3);
     let (before, old) = (voters(&world), world.leader().unwrap());
@@ -251,6 +269,37 @@ fn with_leave_on_terminate_old_servers_can_be_stopped_in_quick_succession() {
 }
 
 #[test]
+fn with_leave_on_terminate_the_store_survives_a_stop_timeout_of_10_seconds() {
+    for (first, gap) in [(0, 0), (0, 1), (1, 1), (2, 1), (1, 3)] {
+        let (mut world, client) = leaving_cluster(3);
+        launch_leaving_servers(&mut world, 3);
+        world.run(secs(15));
+        for second in 0..=10 + 2 * gap {
+            for (order, old) in (0..3).zip((0..3).cycle().skip(first)) {
+                if second == order * gap {
+                    world.signal(old, AgentSignal::Terminate);
+                } else if second == order * gap + 10 {
+                    world.retire(old);
+                }
+            }
+            world.run(secs(1));
+        }
+        assert_eq!(world.value(client, "x"), "kept", "n{first} first, {gap} s apart");
+    }
+}
+
+#[test]
+fn leaving_servers_do_not_hand_the_quorum_to_servers_that_are_about_to_crash() {
+    let (mut world, client) = leaving_cluster(5);
+    launch_leaving_servers(&mut world, 4);
+    (0..3).for_each(|old| world.signal(old, AgentSignal::Terminate));
+    world.run(secs(9));
+    (6..10).for_each(|new| world.retire(new));
+    world.run(secs(60));
+    assert_eq!(world.value(client, "x"), "kept");
+}
+
+#[test]
 fn with_leave_on_terminate_a_store_survives_a_restart_of_all_servers() {
     for servers in [3, 5] {
         let (mut world, client) = leaving_cluster(servers);
@@ -270,8 +319,10 @@ fn a_second_signal_ends_a_handover() {
     let (mut world, client) = leaving_cluster(3);
     launch_leaving_servers(&mut world, 1);
     world.signal(0, AgentSignal::Terminate);
-    world.run(secs(4));
-    assert!(world.is_running(0));
+    world.run(secs(1));
+    world.signal(0, AgentSignal::Reload);
+    world.run(secs(3));
+    assert!(world.is_running(0), "a reload must not end it");
     world.signal(0, AgentSignal::Terminate);
     world.run(secs(2));
     assert!(!world.is_running(0));

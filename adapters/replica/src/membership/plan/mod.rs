@@ -36,7 +36,7 @@ pub(super) struct Observed {
     pub(super) failure: Option<Failure>,
     /// Its node has left the cluster, and it is silent. Only an elastic leader takes that into account.
     pub(super) is_gone: bool,
-    /// It is a voter that stays one however long it is down. See [`KEEP_FAILED_VOTERS`](super::KEEP_FAILED_VOTERS).
+    /// It is a voter that stays one however long it is down, or however often it crashes. See [`KEEP_FAILED_VOTERS`](super::KEEP_FAILED_VOTERS).
     pub(super) is_kept: bool,
 }
 
@@ -47,7 +47,7 @@ impl Observed {
     }
 
     /// One short life proves nothing: an operator may have restarted it twice.
-    const fn keeps_crashing(&self) -> bool {
+    pub(super) const fn keeps_crashing(&self) -> bool {
         self.short_lives > 1
     }
 

@@ -108,7 +108,12 @@ impl Situation<'_> {
         let gone: Vec<&Observed> = self.voters().filter(|it| it.is_gone).collect();
         // Dropping a single voter adds no tolerance, and the server may only be restarting.
         let is_due = gone.len() > 1 || gone.iter().any(|it| it.silence >= RESTART_GRACE);
-        is_due.then(|| usize::from(voters_for(voters - gone.len() + spares)).max(SHRUNK_SIZE_MIN))
+        // If another voter is down as well, the next one to leave would take the quorum with it.
+        let is_down = |it: &&Observed| it.silence >= self.settings.current_within();
+        let is_urgent =
+            !gone.is_empty() && self.leaving.is_some() && self.voters().filter(is_down).count() > 1;
+        (is_due || is_urgent)
+            .then(|| usize::from(voters_for(voters - gone.len() + spares)).max(SHRUNK_SIZE_MIN))
     }
 
     /// Whether a `force-leave` of this voter would let the store shrink.

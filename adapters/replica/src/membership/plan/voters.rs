@@ -29,8 +29,10 @@ pub(super) enum Rank {
     /// A voter that keeps crashing, but is never down for long.
     Unstable,
     Leaving,
-    /// A learner that may only replace a voter that is down.
+    /// A learner that may only replace a voter that is down or dispensable.
     RecentLearner,
+    /// A leaving voter that the store can [do without](Situation::can_spare_leaver).
+    Dispensable,
     /// Unlike a lost voter, it keeps its say in the store's size.
     Failed,
     Lost,
@@ -62,14 +64,21 @@ impl Situation<'_> {
         } else if is_failed {
             Rank::Failed
         } else if self.is_leaving(member) {
-            Rank::Leaving
-        } else if member.keeps_crashing() {
+            if self.can_spare_leaver() { Rank::Dispensable } else { Rank::Leaving }
+        } else if member.keeps_crashing() && !member.is_kept {
             Rank::Unstable
         } else if is_working {
             Rank::Working
         } else {
             Rank::Away
         }
+    }
+
+    /// Whether the other voters have proven themselves, and tolerate a failure on their own. In Consul mode, the leave may
+    /// come from a signal, and service managers kill a process as early as 10 s after that.
+    fn can_spare_leaver(&self) -> bool {
+        let is_proven = |it: &Observed| it.is_working(self.settings) && it.stable_for >= STABILIZATION_TIME;
+        self.settings.is_elastic && self.voters().count() >= 5 && self.voters().all(is_proven)
     }
 
     /// Whether a learner may replace this voter.

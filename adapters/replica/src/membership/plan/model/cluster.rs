@@ -135,7 +135,10 @@ impl Cluster {
             short_lives: server.short_lives,
             failure: None,
             is_gone: matches!(self.size, Size::Elastic { .. }) && silence >= 2 && has_left,
-            is_kept: self.size == Size::Elastic { cleans_up: false } && is_voter && !is_current && !has_left,
+            is_kept: self.size == Size::Elastic { cleans_up: false }
+                && is_voter
+                && (!is_current || server.short_lives > 0)
+                && !has_left,
         }
     }
 

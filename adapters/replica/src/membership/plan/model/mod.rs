@@ -53,8 +53,14 @@ fn check_change(before: &Cluster, after: &Cluster) -> Vec<Violation> {
     let is_unproven = |(was, is): (&Server, &Server)| {
         was.role != is.role && is.role == Role::Voter && !matches!(was.health, Health::Current(5..))
     };
+    // As in Consul, a server's leave asks the store to do without it. Its successor need not count yet, as long as the
+    // store still tolerates a failure.
+    let is_asked = is_resized
+        || matches!(before.size, Size::Elastic { .. })
+            && after.voters().all(|it| !it.is_leaving)
+            && can_lose >= before.tolerance(|it| it.health == STABLE && !it.is_leaving).max(1);
     let checks = [
-        (Violation::ToleratesFewerFailures, can_lose < could_lose && !is_resized || !after.has_quorum()),
+        (Violation::ToleratesFewerFailures, can_lose < could_lose && !is_asked || !after.has_quorum()),
         (Violation::GrowsWhileAVoterIsDown, new > old && before.voters().any(|it| !it.is_running())),
         (Violation::PromotesAnUnprovenServer, before.servers.iter().zip(&after.servers).any(is_unproven)),
         (Violation::ShrinksUnasked, new < old && !is_resized && !has_leaves),
