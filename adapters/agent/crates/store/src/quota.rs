@@ -17,7 +17,7 @@ use super::types::StoreError;
 /// The last part of the key in which a lock with several holders lists them.
 pub(super) const HOLDERS: &[u8] = b".lock";
 /// Small records that a full store must still accept. Every change to ACLs or prepared queries rewrites one, even a delete.
-/// The last one can keep a voter from being replaced by a server with a larger disk.
+/// [`KEEP_FAILED_VOTERS`] must stay writable, because it can keep a server with a larger disk from replacing a voter.
 const BOOKKEEPING: [&[u8]; 4] = [acl_keys::STATE, acl_keys::REVISION, QUERIES_VERSION, KEEP_FAILED_VOTERS];
 /// Sessions and locks may exceed the limit by a sixteenth, or by this many bytes if that is more.
 const LOCK_RESERVE_MIN: u64 = 256 << 10;

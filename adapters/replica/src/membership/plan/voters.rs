@@ -74,8 +74,8 @@ impl Situation<'_> {
         }
     }
 
-    /// Whether the other voters have proven themselves, and tolerate a failure on their own. In Consul mode, the leave may
-    /// come from a signal, and service managers kill a process as early as 10 s after that.
+    /// Whether all voters have proven themselves, and would tolerate a failure without the one that is leaving. In Consul
+    /// mode, the leave may come from a signal, and service managers kill a process as early as 10 s after that.
     fn can_spare_leaver(&self) -> bool {
         let is_proven = |it: &Observed| it.is_working(self.settings) && it.stable_for >= STABILIZATION_TIME;
         self.settings.is_elastic && self.voters().count() >= 5 && self.voters().all(is_proven)
