@@ -207,35 +207,43 @@ impl Control {
     /// As [`leave`](Self::leave). With `force`, the agent leaves even if the store needs it.
     #[doc(hidden)]
     pub async fn hand_over_and_leave(&self, force: bool) -> Result<Left, Error> {
-        let mut left = Left::default();
         if self.stops_instead_of_leaving() {
-            left.warning = Some("this server hosts the store, so it stops but remains a member".to_owned());
-            return Ok(left);
+            let warning = Some("this server hosts the store, so it stops but remains a member".to_owned());
+            return Ok(Left { replaced: false, warning });
         }
-        if let Some(replica) = self.backend().as_deref().and_then(StoreBackend::replicated) {
-            let departed = task::select! {
-                departed = replica.prepare_leave() => departed,
-                () = tokio::time::sleep(FORCED_HANDOVER_TIME), if force => {
-                    Err(LeaveError::Failed("it took too long".to_owned()))
-                }
-            };
-            left.replaced = departed == Ok(Departed::Replaced);
-            left.warning = match departed {
-                Ok(Departed::NotAVoter | Departed::Replaced) => None,
-                Ok(Departed::Unreplaced) => Some(UNREPLACED.to_owned()),
-                Err(error) if force => Some(format!("this replica has left although {error}")),
-                Err(error) => {
-                    let text = format!(
-                        "this replica of the store keeps running, because {error}. To leave anyway, use -force \
-                         (over HTTP: ?force)"
-                    );
-                    self.0.log.warn("store", format_args!("Rejected a leave: {text}"));
-                    return Err(CommandError::Invalid(text).into());
-                }
-            };
-            left.warning.iter().for_each(|text| self.0.log.warn("store", format_args!("Leaving: {text}")));
-        }
+        let left = self.hand_over(force).await.map_err(|error| {
+            let text = format!(
+                "this replica of the store keeps running, because {error}. To leave anyway, use -force \
+                 (over HTTP: ?force)"
+            );
+            self.0.log.warn("store", format_args!("Rejected a leave: {text}"));
+            CommandError::Invalid(text)
+        })?;
         self.leave_at_once().await.map(|()| left)
+    }
+
+    /// Gives this agent's vote to a spare, if it has one, and logs any risk that remains. With `force`, it cannot fail.
+    #[doc(hidden)]
+    pub async fn hand_over(&self, force: bool) -> Result<Left, LeaveError> {
+        let backend = self.backend();
+        let Some(replica) = backend.as_deref().and_then(StoreBackend::replicated) else {
+            return Ok(Left::default());
+        };
+        let departed = task::select! {
+            departed = replica.prepare_leave() => departed,
+            () = tokio::time::sleep(FORCED_HANDOVER_TIME), if force => {
+                Err(LeaveError::Failed("it took too long".to_owned()))
+            }
+        };
+        let replaced = departed == Ok(Departed::Replaced);
+        let warning = match departed {
+            Ok(Departed::NotAVoter | Departed::Replaced) => None,
+            Ok(Departed::Unreplaced) => Some(UNREPLACED.to_owned()),
+            Err(error) if force => Some(format!("this replica has left although {error}")),
+            Err(error) => return Err(error),
+        };
+        warning.iter().for_each(|text| self.0.log.warn("store", format_args!("Leaving: {text}")));
+        Ok(Left { replaced, warning })
     }
 
     /// Keeps a leave from removing the store on this host. Consul's service units stop a server with `consul leave`.

@@ -18,6 +18,7 @@ mod renames;
 mod servers;
 mod sessions;
 mod shrinking;
+mod signals;
 mod space;
 mod stale;
 mod strays;

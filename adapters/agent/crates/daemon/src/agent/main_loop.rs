@@ -182,12 +182,14 @@ impl MainLoop<'_> {
             return true;
         }
         let is_asked = self.config.registry.consul.is_server && !control.stops_instead_of_leaving();
-        let Some(replica) = agent.parts.replica().filter(|_| is_asked) else { return false };
+        if !is_asked || agent.parts.replica().is_none() {
+            return false;
+        }
         self.log.info(
             "store",
             format_args!("Handing over this server's vote. Send another signal to stop at once"),
         );
-        let departed = replica.prepare_leave().await;
+        let departed = control.hand_over(false).await;
         if let Err(error) = &departed {
             self.log.warn("store", format_args!("This server cannot leave, because {error}"));
         }
