@@ -75,17 +75,23 @@ impl World {
         terms.max().map(|(_, node)| node)
     }
 
-    /// The voters, if there are as many as configured, and all of them run and have caught up.
+    /// The voters, if there are as many as configured, all of them run and have caught up, and no change of the voters is
+    /// in progress.
     pub(crate) fn healthy_voters(&self) -> Option<Vec<usize>> {
         let leader = self.leader()?;
-        let advert = self.status(leader)?.advert;
-        let Quorum { members, wanted_voters, .. } = advert.quorum?;
+        let Status { advert, membership_position, .. } = self.status(leader)?;
+        let Quorum { members, wanted_voters, failure_tolerance, broken_links } = advert.quorum?;
         let wanted = wanted_voters.unwrap_or(advert.voters);
+        // During a change, the old set of voters still needs its own majority.
+        if failure_tolerance < wanted.saturating_sub(1) / 2 && broken_links.is_empty() {
+            return None;
+        }
         let voters = members.iter().map(|member| {
             let node = self.all().into_iter().find(|host| self.hosts[*host].name == member.node)?;
             let status = self.status(node).filter(|_| member.is_voter && member.is_current)?;
             let is_ready = matches!(status.role, Role::Leader | Role::Follower) && status.has_caught_up;
-            (is_ready && status.advert.replica == member.replica).then_some(node)
+            let knows_voters = status.membership_position == membership_position;
+            (is_ready && knows_voters && status.advert.replica == member.replica).then_some(node)
         });
         voters.collect::<Option<Vec<usize>>>().filter(|voters| voters.len() == usize::from(wanted))
     }
