@@ -131,6 +131,8 @@ impl Responder {
             return (refusal, Some(QueryKind::Refused));
         }
         let caller = &self.gate.identify_for(self.gate.or_default_token(Credentials::DNS), Scope::Discovery);
+        // Before the lookup, because another thread may fill the catalog and declare it ready in between.
+        let is_early = !self.directory.is_ready();
         let domain = self.zone.domain_of(&request.name);
         let found = self.with_lookup((&request, transport), caller, domain, &Listings::default(), |lookup| {
             lookup.answer(&request.name, request.kind)
@@ -150,7 +152,7 @@ impl Responder {
             Outcome::NotAuthoritative(reply) if is_unchecked && !others && reply.rcode == Rcode::NxDomain => {
                 (self.ready(&request, transport, Reply::failed(Rcode::ServFail)), None)
             }
-            Outcome::Reply(_) if !self.directory.is_ready() => (later(request, Resolution::Early), None),
+            Outcome::Reply(_) if is_early => (later(request, Resolution::Early), None),
             Outcome::Reply(reply) if reply.rcode == Rcode::NxDomain => match self.listed(&request.name) {
                 Some(listed) => (later(request, listed), None),
                 None => (self.ready(&request, transport, reply), None),
@@ -169,9 +171,7 @@ impl Responder {
                 (later(request, Resolution::NotAuthoritative(reply)), Some(QueryKind::Others))
             }
             // The address of a reverse lookup may belong to a node that this agent does not know yet.
-            Outcome::NotAuthoritative(reply)
-                if reply.rcode == Rcode::NxDomain && !self.directory.is_ready() =>
-            {
+            Outcome::NotAuthoritative(reply) if reply.rcode == Rcode::NxDomain && is_early => {
                 (later(request, Resolution::Early), None)
             }
             Outcome::NotAuthoritative(reply) => {

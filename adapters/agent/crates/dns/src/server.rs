@@ -466,3 +466,6 @@ async fn send(stream: &mut TcpStream, answer: &[u8], limit: Duration) -> io::Res
     let framed = [&len.to_be_bytes(), answer].concat();
     timeout(limit, stream.write_all(&framed)).await?
 }
+
+#[cfg(test)]
+mod tests;
