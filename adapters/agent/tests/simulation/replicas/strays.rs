@@ -70,6 +70,35 @@ fn a_copy_from_before_the_conversion_is_ignored() {
 }
 
 #[test]
+fn in_an_outage_a_stray_is_ignored_only_while_its_host_is_down() {
+    let mut world = World::new(1, None);
+    let voters = ["a", "b", "c"].map(|name| world.launch(name, json!({"store": 3})));
+    let client = world.launch("client", json!({}));
+    world.converge(secs(30)).unwrap();
+    world.set(client, "x", "kept");
+    let stray = world.launch("stray", json!({"store": true}));
+    world.eventually("it is reported", |world| problems(world, client) == ["store-stray [stray]"]);
+    let read = |world: &mut World| world.get(client, "/v1/kv/x?raw&stale").text().to_owned();
+    assert_eq!(read(&mut world), "kept");
+
+    world.crash(stray);
+    world.run(secs(10));
+    voters.iter().for_each(|host| world.crash(*host));
+    for _ in 0..15 {
+        world.run(secs(2));
+        assert_eq!(read(&mut world), "kept");
+    }
+
+    world.come_back(stray);
+    world.eventually("it is reported", |world| world.value(client, "x").starts_with(DUPLICATE));
+    for name in ["a", "b", "c"] {
+        assert_eq!(world.put(client, &format!("/v1/agent/force-leave/{name}"), "").status, 200);
+    }
+    world.eventually("it is used", |world| world.put(client, "/v1/kv/x", "new").status == 200);
+    reads(&mut world, stray, "new");
+}
+
+#[test]
 fn two_replicated_stores_are_described_and_the_advice_works() {
     let mut world = World::new(1, None);
     let [kept, dropped] = ["a", "b"].map(|set| {

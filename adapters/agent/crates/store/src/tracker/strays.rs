@@ -48,12 +48,11 @@ impl Memory {
         let is_used_itself = |store: &Announcement| {
             users.clone().any(|(name, used)| name != store.host && used.id == store.id)
         };
-        let live = || cluster.stores.iter().filter(|it| it.is_live());
-        let Some(main) =
-            live().find(|it| is_used_itself(it)).or_else(|| live().find(|it| is_established(it)))
-        else {
-            return Vec::new();
+        let in_use = |is_live: bool| {
+            let stores = || cluster.stores.iter().filter(move |it| it.is_live() == is_live);
+            stores().find(|it| is_used_itself(it)).or_else(|| stores().find(|it| is_established(it)))
         };
+        let Some(main) = in_use(true).or_else(|| in_use(false)) else { return Vec::new() };
         let kind = |store: &Announcement| {
             let is_single = store.replicas.is_empty();
             // After a recovery, the old replicas may still have a quorum, so neither store is ignored.
@@ -69,6 +68,8 @@ impl Memory {
             (is_old_copy && is_used_itself(main) && !is_used_itself(store)).then_some(StrayKind::OldCopy)
         };
         let running = cluster.stores.iter().filter(|it| it.stopped.is_none() && it.host != cluster.me);
-        running.filter_map(|it| Some(Stray { kind: kind(it)?, host: it.host.clone() })).collect()
+        // In an outage, a live store may have been restored from a backup, so the operator must choose.
+        let candidates = running.filter(|it| main.is_live() || !it.is_live());
+        candidates.filter_map(|it| Some(Stray { kind: kind(it)?, host: it.host.clone() })).collect()
     }
 }

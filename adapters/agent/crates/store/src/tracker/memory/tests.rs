@@ -145,6 +145,7 @@ fn only_an_unrelated_store_without_other_users_is_a_stray() {
         ("both are established", [live("1", "h"), live("2", "n")], &own, false),
         ("recovered", [live("1", "h"), recovered], &old, false),
         ("copied", [live("1", "h"), live("1", "n")], &old, false),
+        ("exited before an outage", [failed(live("1", "h")), failed(live("2", "n"))], &old, true),
         ("restored after a loss", [failed(live("1", "h")), live("2", "n")], &old, false),
     ] {
         let strays = old.take_strays(&mut cluster(&stores, &[("n", &own), ("a", other)]));
