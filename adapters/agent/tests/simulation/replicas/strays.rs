@@ -79,7 +79,11 @@ fn in_an_outage_a_stray_is_ignored_only_while_its_host_is_down() {
     let stray = world.launch("stray", json!({"store": true}));
     world.eventually("it is reported", |world| problems(world, client) == ["store-stray [stray]"]);
     let read = |world: &mut World| world.get(client, "/v1/kv/x?raw&stale").text().to_owned();
+    let mentions_restore = |world: &mut World| {
+        world.get(client, "/v1/agent/problems").text().contains("If you restored a backup on stray")
+    };
     assert_eq!(read(&mut world), "kept");
+    assert!(!mentions_restore(&mut world));
 
     world.crash(stray);
     world.run(secs(10));
@@ -88,6 +92,7 @@ fn in_an_outage_a_stray_is_ignored_only_while_its_host_is_down() {
         world.run(secs(2));
         assert_eq!(read(&mut world), "kept");
     }
+    assert!(mentions_restore(&mut world));
 
     world.come_back(stray);
     world.eventually("it is reported", |world| world.value(client, "x").starts_with(DUPLICATE));

@@ -2,7 +2,7 @@
 
 use tidings_agent_member::control::Control;
 use tidings_agent_runtime::util::quote::EscapedText;
-use tidings_agent_store::tracker::{Stray, StrayKind, UNSHARED, UNSHARED_ADVICE};
+use tidings_agent_store::tracker::{StoreState, Stray, StrayKind, UNSHARED, UNSHARED_ADVICE};
 use tidings_core::diagnosis::ProblemKind;
 
 use super::finding::Finding;
@@ -12,7 +12,9 @@ pub(super) fn findings(control: &Control) -> Vec<Finding> {
         let members = vec![control.node().config().name.clone()];
         Finding::new("store-not-shared", members, format!("{UNSHARED}."), format!("{UNSHARED_ADVICE}."))
     });
-    control.store().strays().into_iter().map(stray).chain(unshared).chain(rejected(control)).collect()
+    let is_outage = matches!(control.store().state(), StoreState::Away(_) | StoreState::Leaderless(_));
+    let strays = control.store().strays().into_iter().map(|it| stray(it, is_outage));
+    strays.chain(unshared).chain(rejected(control)).collect()
 }
 
 /// New servers can outnumber the members that remember the old store, and then notice nothing themselves.
@@ -39,8 +41,16 @@ pub(super) fn advise_on_former_name(control: &Control, finding: &mut Finding) {
     }
 }
 
-fn stray(Stray { host, kind }: Stray) -> Finding {
+fn stray(Stray { host, kind }: Stray, is_outage: bool) -> Finding {
     let (what, advice) = match kind {
+        // A restored store looks the same, and may be the only copy of the data.
+        StrayKind::Unrelated if is_outage => (
+            "a second store",
+            format!(
+                "If you restored a backup on {host}, start its agent, and run `tidings force-leave` for each host of the \
+                 lost store. Otherwise, restart {host} without -store, or run `tidings force-leave {host}` if it is gone."
+            ),
+        ),
         StrayKind::Unrelated => (
             "a second store",
             format!("Restart {host} without -store. If it is gone, run `tidings force-leave {host}`."),
