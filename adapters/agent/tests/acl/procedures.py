@@ -158,7 +158,7 @@ def restore_backup(it: SecuredCluster) -> None:
 def replace_servers(it: SecuredCluster, lost: list[Host]) -> None:
     (host,) = it.servers
     for old in lost:
-        remove = documented("hosts.md", "tidings force-leave HOST", HOST=old.name)
+        remove = documented("recovery.md", "tidings force-leave NAME", NAME=old.name)
         until("the server has joined", lambda: it.reader.name in host.run("tidings members", check=False).split())
         host.run(remove)
     for _ in range(2):
@@ -171,10 +171,9 @@ def lost_quorum(it: SecuredCluster) -> None:
     await_store_errors(it, it.reader)
     it.restart_client()
     it.assert_reported("store-leaderless")
-    assert lost[0].name in survivor.run(documented("replicated-store.md", "tidings store status"), check=False)
+    assert lost[0].name in survivor.run(documented("recovery.md", "tidings store status"), check=False)
     survivor.run(documented("backup.md", "backup -stale", FILE="stale.snap"))
-    survivor.run("systemctl stop; echo yes | " + documented("replicated-store.md", "store recover -data-dir"))
-    survivor.start()
+    survivor.run("exec <<< yes\n" + documented("recovery.md", "store recover -data-dir"))
     replace_servers(it, lost)
 
 
@@ -187,9 +186,9 @@ def lost_servers(it: SecuredCluster) -> None:
     it.restart_client(is_cold=False)
     host = it.add_host(is_server=True)
     host.start()
-    assert "is intact" in host.run(documented("hosts.md", "for file in"))
-    setting = {"echo 'store = true' > /etc/tidings/store.hcl": ":"} if HAS_BUNDLES else {"store = true": "store = 3"}
-    host.run(documented("hosts.md", "restore -data-dir", FILE="store.snap", **setting))
+    assert "is intact" in host.run(documented("recovery.md", "for file in"))
+    assert "Restored" in host.run(documented("recovery.md", "restore -data-dir", FILE="store.snap"))
+    host.start()
     replace_servers(it, lost)
 
 

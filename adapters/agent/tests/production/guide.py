@@ -1,4 +1,4 @@
-"""Follows docs/production.md from the Debian package, on hosts with real systemd. `.ci/long production` runs this.
+"""Follows docs/production.md and docs/recovery.md from the Debian package, on hosts with real systemd. `.ci/long production` runs this.
 
 Usage: guide.py PATH_TO_PACKAGE
 
@@ -19,12 +19,11 @@ HERE = Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "migration"))
 from machine import UNITS, Machine, install, shell, until  # noqa: E402
 
-PAGE = (HERE.parents[1] / "docs/production.md").read_text()
 
-
-def documented(text: str) -> str:
+def documented(text: str, page: str = "production.md") -> str:
     """The shell block on the page that contains this text."""
-    (block,) = (it for it in re.findall(r"```sh\n(.*?)```", PAGE, re.S) if text in it)
+    source = (HERE.parents[1] / "docs" / page).read_text()
+    (block,) = (it for it in re.findall(r"```sh\n(.*?)```", source, re.S) if text in it)
     return textwrap.dedent(block)
 
 
@@ -56,6 +55,10 @@ class Host(Machine):
         with open("setup.log", "a") as log:
             log.write(f"--- {self.name}\n{printed}")
         return printed
+
+    def restore(self, backup: str) -> None:
+        assert "Restored" in self.run(documented("restore -data-dir", "recovery.md").replace("FILE", backup))
+        self.setup()
 
     def lose(self) -> None:
         shell(f"ip link delete {self.name}")
@@ -200,10 +203,11 @@ class Guide:
         shell("ip link set host11 master hosts; ip link set host13 master hosts")
 
         first = self.hosts[1] = Host(1)
-        first.run(documented("restore -data-dir").replace("BACKUP", "latest.snap").replace("BUNDLE", "cluster/10.0.0.1.bundle"))
+        first.restore("latest.snap")
         until("the client is listed", lambda: "host11" in first.run("sudo tidings members"))
+        remove = documented("force-leave NAME", "recovery.md").strip()
         for number in servers:
-            printed = first.run(f"sudo tidings force-leave host{number}" + " || true" * (number == 1))
+            printed = first.run(remove.replace("NAME", f"host{number}") + " || true" * (number == 1))
             assert number != 1 or "host1 is alive" in printed, printed
         for number in servers[1:]:
             self.add(number)
