@@ -3,6 +3,7 @@
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::net::IpAddr;
 use core::net::SocketAddr;
 use core::time::Duration;
 
@@ -64,4 +65,13 @@ pub(crate) struct JoinOutcome {
     pub(crate) contacted: usize,
     pub(crate) itself: bool,
     pub(crate) failures: Vec<JoinFailure>,
+    pub(crate) resolved: ResolvedSeeds,
+}
+
+/// The addresses that a round of the seed search has found, other than this node's. Empty for other joins.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ResolvedSeeds {
+    pub(crate) endpoints: Vec<(IpAddr, u16)>,
+    /// At least one belonged to a live member.
+    pub(crate) has_member: bool,
 }

@@ -183,6 +183,7 @@ pub struct Seeds {
     pub addresses: Vec<String>,
     /// Longest delay between join retries while the node knows no other member, at least 100 ms. The delay starts at 1
     /// s and doubles up to this value. Once the node knows other members, the delay can be four times this value.
+    /// With 10 s or more, a cluster that has lost all its seeds retries sooner (`core/docs/gossip.md#seeds`).
     pub interval: Duration,
     /// Whether this node also delivers recent user events that were sent before it joined.
     pub replay: bool,

@@ -55,6 +55,7 @@ impl Node {
             Notice::Departed(name) => {
                 serf.on_departed(cx, cluster, swim, &name);
                 swim.seek_if_alone(cx, &cluster.members);
+                swim.seek_if_seed(cx, &cluster.members, &name);
                 if let Some(registry) = registry
                     && bug!(cx, DropsTheFailed)
                 {

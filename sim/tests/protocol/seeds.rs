@@ -159,3 +159,68 @@ fn a_search_ends_with_the_leave_and_with_an_empty_list() {
     assert_eq!(node(&cluster, 2).view().len(), 1);
     assert!(held(&cluster, 0, "n2").is_none());
 }
+
+/// The clients have lost their seed, and look for the last host with the agent's default interval. It has never run.
+fn with_lost_seed(clients: usize, seed: u64, name: &str) -> Cluster {
+    let mut cluster = Cluster::lan(clients + 2).seed(seed).alone().start();
+    let [old, new] = [clients, clients + 1];
+    cluster.crash(new);
+    (0..clients).for_each(|host| seek(&mut cluster, host, &addresses(&[old])));
+    cluster.run(secs(10)).crash(old).run(secs(60));
+    cluster.name_resolves_to(name, &[address(new).ip()]);
+    for host in 0..clients {
+        cluster.ask(host, Command::Seek(Seeds::new([name], secs(30)))).unwrap();
+    }
+    cluster
+}
+
+fn count_rounds(cluster: &Cluster, hosts: usize) -> usize {
+    (0..hosts).map(|host| rounds(cluster, host).len()).sum()
+}
+
+#[test]
+fn a_replacement_for_lost_seeds_is_found_within_15_seconds() {
+    for (clients, seed) in [1, 2, 5, 20].into_iter().flat_map(|n| (0..4).map(move |seed| (n, seed))) {
+        let (mut cluster, new) = (with_lost_seed(clients, seed, "seed.example"), clients + 1);
+        cluster.run(secs(120 + 17 * seed)).start(new, Start::Fresh);
+        cluster.eventually(secs(15), |c| node(c, new).view().get("n0").is_some());
+    }
+}
+
+#[test]
+fn the_departure_of_the_last_seed_starts_the_faster_search() {
+    for seed in 0..4 {
+        let mut cluster = Cluster::lan(4).seed(seed).alone().start();
+        cluster.name_resolves_to("seed.example", &[address(2).ip()]);
+        for host in [0, 1] {
+            cluster.ask(host, Command::Seek(Seeds::new(["seed.example"], secs(30)))).unwrap();
+        }
+        cluster.run(secs(250)).crash(2);
+        cluster.name_resolves_to("seed.example", &[address(3).ip()]);
+        cluster.eventually(secs(30), |c| c.status(0, 2) == Some(Status::Failed));
+        cluster.eventually(secs(15), |c| c.status(0, 3) == Some(Status::Alive));
+    }
+}
+
+#[test]
+fn members_share_the_faster_search_and_leave_custom_lookups_out() {
+    for (name, clients, expected) in
+        [("seed.example", 4, 60..=400), ("seed.example", 30, 60..=400), ("exec=list", 4, 8..=20)]
+    {
+        let mut cluster = with_lost_seed(clients, 1, name);
+        let before = count_rounds(&cluster, clients);
+        cluster.run(secs(300));
+        let count = count_rounds(&cluster, clients) - before;
+        assert!(expected.contains(&count), "{clients} members made {count} rounds for {name} in 300 s");
+    }
+}
+
+#[test]
+fn one_live_seed_keeps_the_search_slow() {
+    let mut cluster = Cluster::lan(3).start();
+    cluster.crash(2).run(secs(60));
+    cluster.ask(0, Command::Seek(Seeds::new(addresses(&[1, 2]), secs(30)))).unwrap();
+    cluster.run(secs(300));
+    let pauses: Vec<Duration> = rounds(&cluster, 0).iter().take(3).map(|round| round.next).collect();
+    assert_eq!(pauses, [30, 60, 120].map(secs));
+}

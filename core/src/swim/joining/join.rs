@@ -9,7 +9,7 @@ use core::net::{IpAddr, Ipv6Addr, SocketAddr};
 use core::time::Duration;
 
 use crate::context::Context;
-use crate::context::notice::{JoinOutcome, Notice};
+use crate::context::notice::{JoinOutcome, Notice, ResolvedSeeds};
 use crate::context::timers::Key;
 use crate::interface::command::{CommandError, JoinFailure};
 use crate::interface::input::ResolveId;
@@ -18,12 +18,12 @@ use crate::members::table::Members;
 use crate::swim::Swim;
 use crate::swim::joining::first_attempt::begin_first_attempt;
 use crate::swim::joining::join_table::{JOINS_MAX, Join, JoinRequest, JoinStep, OldEvents};
-use crate::swim::joining::seeds::unknown_addresses;
+use crate::swim::joining::seeds::add_unknown;
 use crate::transport::Transport;
 use crate::transport::streams::{FormerMember, JoinId, Purpose, Stream};
 
 /// Addresses one host name may stand for, at most.
-const ADDRESSES_MAX: usize = 256;
+pub(super) const ADDRESSES_MAX: usize = 256;
 /// The least time for resolving `KIND=VALUE`. That is not a hostname, and a driver that understands it may have to run a
 /// program or make several queries.
 const CUSTOM_LOOKUP_TIMEOUT: Duration = Duration::from_secs(60);
@@ -96,6 +96,7 @@ impl Swim {
             contacted: 0,
             itself: false,
             failures: Vec::new(),
+            resolved: ResolvedSeeds::default(),
         };
         let mut dialled = Vec::new();
         for address in addresses {
@@ -149,7 +150,7 @@ impl Swim {
             && let Some(join) = self.joins.joins.remove(&id)
         {
             self.on_join_over(cx, &join);
-            let Join { token, announce, seeds, contacted, itself, failures, .. } = join;
+            let Join { token, announce, seeds, contacted, itself, failures, resolved, .. } = join;
             cx.notices.push(Notice::JoinEnded(JoinOutcome {
                 token,
                 announce,
@@ -157,6 +158,7 @@ impl Swim {
                 contacted,
                 itself,
                 failures,
+                resolved,
             }));
         }
     }
@@ -291,13 +293,6 @@ fn parse(address: &str, default_port: u16) -> Result<JoinStep, String> {
         ));
     }
     Ok(JoinStep::Resolve { host: host.to_string(), port })
-}
-
-/// Adds the seed addresses at which no live member is known.
-fn add_unknown(members: &Members, join: &mut Join, addrs: Vec<SocketAddr>) {
-    let (unknown, itself) = unknown_addresses(members, addrs);
-    join.itself |= itself;
-    join.todo.extend(unknown.into_iter().take(ADDRESSES_MAX).map(JoinStep::Dial));
 }
 
 #[cfg(test)]

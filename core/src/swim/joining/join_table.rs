@@ -5,6 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
+use crate::context::notice::ResolvedSeeds;
 use crate::context::release_if_empty;
 use crate::interface::command::{JoinFailure, Token};
 use crate::interface::input::ResolveId;
@@ -50,6 +51,7 @@ pub(crate) struct Join {
     /// This node itself has answered.
     pub(crate) itself: bool,
     pub(crate) failures: Vec<JoinFailure>,
+    pub(crate) resolved: ResolvedSeeds,
 }
 
 #[derive(Clone, Debug, Default)]

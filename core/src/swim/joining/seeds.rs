@@ -7,11 +7,14 @@
 //! While the node is alone, the pause between rounds doubles from 1 s to the retry interval. Once it knows other
 //! members, the pause grows to 4 intervals. A retry limit counts full intervals, so the quick first rounds do not use
 //! it up.
+//!
+//! A cluster that has lost all its seeds searches faster, because their replacements know no other address. One contact
+//! merges the whole cluster, so the members share that work: the more they are, the longer each one pauses.
 
 use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
-use core::net::SocketAddr;
+use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
 
 use crate::collections::trie::Record as _;
@@ -23,7 +26,8 @@ use crate::interface::event::{Event, SeedsTried};
 use crate::members::member::Status;
 use crate::members::table::Members;
 use crate::swim::Swim;
-use crate::swim::joining::join_table::{JoinRequest, OldEvents};
+use crate::swim::joining::join::ADDRESSES_MAX;
+use crate::swim::joining::join_table::{Join, JoinRequest, JoinStep, OldEvents};
 use crate::transport::Transport;
 
 /// The shortest time between two rounds.
@@ -33,6 +37,17 @@ const INTERVAL_MIN: Duration = Duration::from_millis(100);
 const FIRST_WAIT: Duration = Duration::from_secs(1);
 /// Maximum number of intervals between rounds, once other members are known.
 const INTERVALS_MAX: u32 = 4;
+/// While all seeds are lost, pauses are counted in steps of this fraction of the interval: 3 s with the agent's default.
+const STEPS_PER_INTERVAL: u32 = 10;
+/// The longest pause of a node that has lost all its peers too. Nobody shares its search, but each round logs a warning.
+const STEPS_ALONE: u32 = 3;
+
+/// An address without the zone that an IPv6 seed may have, because members do not advertise zones.
+type Endpoint = (IpAddr, u16);
+
+const fn endpoint(addr: SocketAddr) -> Endpoint {
+    (addr.ip(), addr.port())
+}
 
 #[derive(Clone, Debug)]
 pub(crate) struct SeedSearch {
@@ -45,6 +60,8 @@ pub(crate) struct SeedSearch {
     waited: Duration,
     /// One is under way.
     running: bool,
+    /// The addresses of the last round.
+    endpoints: Vec<Endpoint>,
 }
 
 impl SeedSearch {
@@ -55,6 +72,22 @@ impl SeedSearch {
     /// Whole intervals that this node has waited while alone.
     fn retries(&self) -> u64 {
         (self.waited.as_nanos() / self.interval().as_nanos()) as u64
+    }
+
+    /// The pause after a round that found no seed alive, unless the usual schedule applies.
+    fn pause_while_lost(&self, cx: &mut Context, members: &Members) -> Option<Duration> {
+        let step = self.interval() / STEPS_PER_INTERVAL;
+        // A custom lookup, such as `exec=COMMAND`, may call an API with a rate limit.
+        let is_costly = self.seeds.addresses.iter().any(|it| it.contains('='));
+        if step < FIRST_WAIT || is_costly || self.seeds.former_members || members.serf_len() <= 1 {
+            return None;
+        }
+        if !members.others_alive() {
+            return Some(step.saturating_mul(STEPS_ALONE));
+        }
+        // Together, the members make up to four rounds per step, until the usual pause is the limit.
+        let steps = (members.trie().live() / 2).min((STEPS_PER_INTERVAL * INTERVALS_MAX) as usize) as u32;
+        Some(step.saturating_add(cx.rng.part_of(step.saturating_mul(steps))))
     }
 }
 
@@ -78,8 +111,8 @@ impl Swim {
         }
         // The round that is under way ends by itself, and with it this flag.
         let running = self.search.as_ref().is_some_and(|search| search.running);
-        self.search =
-            Some(SeedSearch { seeds, rounds: 0, failed: 0, waited: Duration::ZERO, running }.into());
+        let (waited, endpoints) = (Duration::ZERO, Vec::new());
+        self.search = Some(SeedSearch { seeds, rounds: 0, failed: 0, waited, running, endpoints }.into());
         cx.timers.set_tick(Tick::Seeds, cx.now);
     }
 
@@ -115,7 +148,7 @@ impl Swim {
         let running = self.join(cx, members, transport, request, &addresses).is_ok();
         if !running {
             // The join table is full.
-            self.plan_round(cx, members);
+            self.plan_round(cx, members, false);
         }
         if let Some(search) = &mut self.search {
             search.running = running;
@@ -137,19 +170,23 @@ impl Swim {
         let Some(search) = &mut self.search else { return };
         search.running = false;
         let retries = if bug!(cx, HurriesRetries) { search.failed.into() } else { search.retries() };
-        let Some(next) = self.plan_round(cx, members) else { return };
-        let JoinOutcome { contacted, itself, failures, .. } = ended;
+        let JoinOutcome { contacted, itself, failures, resolved, .. } = ended;
+        search.endpoints = resolved.endpoints;
+        let is_lost = contacted == 0 && !itself && !resolved.has_member;
+        let Some(next) = self.plan_round(cx, members, is_lost) else { return };
         let alone = !members.others_alive();
         cx.event(Event::SeedsTried(SeedsTried { contacted, itself, failures, alone, next, retries }));
     }
 
-    /// Plans the next round; returns how long it is until then.
-    fn plan_round(&mut self, cx: &mut Context, members: &Members) -> Option<Duration> {
+    /// Plans the next round; returns how long it is until then. `is_lost`: the last round found no seed alive.
+    fn plan_round(&mut self, cx: &mut Context, members: &Members, is_lost: bool) -> Option<Duration> {
         let alone = !members.others_alive();
         let search = self.search.as_mut()?;
         let wait = search.interval().saturating_mul(intervals(alone, search.rounds));
         let first = FIRST_WAIT.saturating_mul(1 << search.failed.min(16));
         let wait = if alone { wait.min(first) } else { wait };
+        let shorter = if is_lost { search.pause_while_lost(cx, members) } else { None };
+        let wait = shorter.map_or(wait, |it| it.min(wait));
         (search.rounds, search.failed) = match alone {
             true => (0, search.failed.saturating_add(1)),
             false => (search.rounds.saturating_add(1), 0),
@@ -168,21 +205,31 @@ impl Swim {
             cx.timers.set_tick(Tick::Seeds, soon);
         }
     }
-}
 
-/// The addresses that belong neither to this node nor to a live member, and whether this node's was among those
-/// given.
-pub(crate) fn unknown_addresses(members: &Members, addrs: Vec<SocketAddr>) -> (Vec<SocketAddr>, bool) {
-    // An IPv6 seed address may have a zone, which members do not advertise.
-    let key = |addr: SocketAddr| (addr.ip(), addr.port());
-    let mut unknown: BTreeSet<_> = addrs.iter().copied().map(key).collect();
-    let itself = unknown.remove(&key(members.local.addr));
-    if !unknown.is_empty() {
-        for member in members.trie().iter().filter(|member| member.live()) {
-            unknown.remove(&key(member.addr()));
+    /// Brings the next round forward if a seed has departed, because it may have been the last one.
+    pub(crate) fn seek_if_seed(&self, cx: &mut Context, members: &Members, departed: &str) {
+        let Some(search) = self.search.as_ref().filter(|it| !it.running) else { return };
+        if members.get(departed).is_some_and(|it| search.endpoints.contains(&endpoint(it.addr())))
+            && let Some(pause) = search.pause_while_lost(cx, members)
+            && cx.timers.tick(Tick::Seeds) > cx.now + pause
+        {
+            cx.timers.set_tick(Tick::Seeds, cx.now + pause);
         }
     }
-    (addrs.into_iter().filter(|addr| unknown.remove(&key(*addr))).collect(), itself)
+}
+
+/// Adds the seed addresses that belong neither to this node nor to a live member.
+pub(super) fn add_unknown(members: &Members, join: &mut Join, addrs: Vec<SocketAddr>) {
+    let mut unknown: BTreeSet<_> = addrs.iter().copied().map(endpoint).collect();
+    join.itself |= unknown.remove(&endpoint(members.local.addr));
+    join.resolved.endpoints.extend(unknown.iter().take(ADDRESSES_MAX));
+    if !unknown.is_empty() {
+        for member in members.trie().iter().filter(|member| member.live()) {
+            join.resolved.has_member |= unknown.remove(&endpoint(member.addr()));
+        }
+    }
+    let unknown = addrs.into_iter().filter(|addr| unknown.remove(&endpoint(*addr)));
+    join.todo.extend(unknown.take(ADDRESSES_MAX).map(JoinStep::Dial));
 }
 
 #[cfg(test)]
