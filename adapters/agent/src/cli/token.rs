@@ -14,6 +14,7 @@ use tidings_agent_access::{
     HTTP_TOKEN, LIFETIME_MAX, Proof, Resource, SECRET_MAX, WITHOUT_SECRET, check_name,
 };
 use tidings_agent_api::consul::{Permission, TokenInfo};
+use tidings_agent_command::connection::token_file;
 use tidings_agent_command::connection::web::{HttpClient, HttpFlags, REQUEST_TIMEOUT, Reply, typed};
 use tidings_agent_command::flags::Switch as _;
 use tidings_agent_command::terminal::{Context as _, Failure, Terminal, no_words};
@@ -111,7 +112,7 @@ fn read_secret() -> Result<String, String> {
     let mut input = String::new();
     io::stdin().take(4096).read_to_string(&mut input).map_err(|error| error.to_string())?;
     let secret = tidings_agent_runtime::util::text::trimmed(&input);
-    if let Some(mistake) = wrapping(secret) {
+    if let Some(mistake) = token_file::wrapping(secret) {
         return Err(mistake.to_owned());
     }
     if secret.chars().count() < SECRET_MIN || secret.len() > SECRET_MAX || secret.contains(char::is_control) {
@@ -120,40 +121,6 @@ fn read_secret() -> Result<String, String> {
         ));
     }
     Ok(secret.to_owned())
-}
-
-/// Detects text around a secret. That text would be hashed too, and clients that send the secret would be rejected.
-fn wrapping(input: &str) -> Option<&'static str> {
-    const QUOTES: [char; 7] = ['"', '\'', '`', '\u{2018}', '\u{2019}', '\u{201c}', '\u{201d}'];
-    if input.starts_with(QUOTES) && input.trim_end_matches(',').ends_with(QUOTES) {
-        Some("it is enclosed in quotes, which would become part of the secret; remove them (with jq, use -r)")
-    } else if matches!(serde_json::from_str(input), Ok(Value::Object(_) | Value::Array(_))) {
-        Some("it is a JSON document; extract the secret first, for example with `jq -r .SecretID`")
-    } else if input.starts_with("Secret: ") || input.starts_with("SecretID: ") {
-        Some(
-            "it starts with a label, which would become part of the secret; pass only the text after the colon",
-        )
-    } else if input.split_whitespace().rev().skip(1).any(is_header_word) {
-        Some("it starts with part of an HTTP header, such as `Bearer`; pass only the secret itself")
-    } else if is_assignment(input) {
-        Some("it starts with NAME=, which would become part of the secret; pass only the text after the '='")
-    } else {
-        None
-    }
-}
-
-fn is_header_word(word: &str) -> bool {
-    ["Bearer", "Authorization:", "X-Consul-Token:"].iter().any(|it| it.eq_ignore_ascii_case(word))
-}
-
-/// Whether this is a line of a shell script or a configuration file. A base64 secret has `=` only at its end.
-fn is_assignment(input: &str) -> bool {
-    let is_name =
-        |name: &str| !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "_-.".contains(c));
-    input
-        .trim_end_matches('=')
-        .split_once('=')
-        .is_some_and(|(name, _)| is_name(name.trim_start_matches("export ").trim()))
 }
 
 /// An existing file is not replaced: it may have the only copy of another secret.

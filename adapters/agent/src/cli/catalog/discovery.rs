@@ -45,6 +45,9 @@ impl StoreFlag {
             }
             Some(url) => Discovery::open(url),
             None => {
+                if !self.is_named(web, terminal) {
+                    web.check_listener(terminal)?;
+                }
                 let token = web.token(terminal)?;
                 Discovery::from_vars(|name| match web.variable(name) {
                     Some(value) => Some(value),

@@ -111,7 +111,10 @@ pub(super) fn api_with_token(
         _ => flags.variable(name).or_else(|| outer(name)),
     };
     let terminal = &Terminal { stdout: &mut *terminal.stdout, stderr: &mut *terminal.stderr, env: &env };
-    let web = no_flags()?;
+    let mut web = no_flags()?;
+    if matches!(system, System::Consul) || flags.names_agent() {
+        web.allow_other_server();
+    }
     let store = Store::new(web.client_with_limit(terminal, RESPONSE_MAX)?).retrying_rate_limits();
     let url = web.setting("TIDINGS_HTTP_ADDR", terminal).unwrap_or_default();
     Ok(Api { system, url, client: web.client(terminal)?, store, timeout: REQUEST_TIMEOUT })

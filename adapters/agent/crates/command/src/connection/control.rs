@@ -29,6 +29,8 @@ pub struct ControlApi {
     http: Arc<HttpClient>,
     streams: Client,
     permits: Arc<Semaphore>,
+    /// A sentence for errors that deny a permission.
+    denial_hint: Option<Arc<str>>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -56,6 +58,24 @@ impl ControlApi {
             http: Arc::new(http),
             streams: client,
             permits: Arc::new(Semaphore::new(CONCURRENT_MAX)),
+            denial_hint: None,
+        })
+    }
+
+    pub(super) fn with_denial_hint(self, hint: &str) -> ControlApi {
+        ControlApi { denial_hint: Some(hint.into()), ..self }
+    }
+
+    /// The agent's message, as RPC would report it.
+    fn failure(&self, status: StatusCode, body: &[u8]) -> Error {
+        let message = match String::from_utf8_lossy(body).trim_end() {
+            _ if status == StatusCode::NOT_FOUND => UNSUPPORTED.to_owned(),
+            "" => status.to_string(),
+            message => message.to_owned(),
+        };
+        Error::Agent(match self.denial_hint.as_ref().filter(|_| status == StatusCode::FORBIDDEN) {
+            Some(hint) => format!("{}. {hint}", message.trim_end_matches('.')),
+            None => message,
         })
     }
 
@@ -66,7 +86,7 @@ impl ControlApi {
         let reply = self.http.request(method, &path, body, OPERATION_TIMEOUT).await;
         match reply.map_err(|error| Error::Agent(reason(error)))? {
             Reply { status: StatusCode::OK, body, .. } => Ok(body),
-            Reply { status, body, .. } => Err(failure(status, &body)),
+            Reply { status, body, .. } => Err(self.failure(status, &body)),
         }
     }
 
@@ -84,7 +104,7 @@ impl ControlApi {
         let mut reply = reply.map_err(failed)?;
         if reply.status() != StatusCode::OK {
             let message = reply.chunk().await.map_err(failed)?.unwrap_or_default();
-            return Err(failure(reply.status(), &message));
+            return Err(self.failure(reply.status(), &message));
         }
         Ok(Lines { reply, buffer: BytesMut::new(), searched: 0 })
     }
@@ -93,15 +113,6 @@ impl ControlApi {
 fn reason(error: RequestError) -> String {
     let (RequestError::Unavailable(reason) | RequestError::Refused(reason)) = error;
     reason
-}
-
-/// The agent's message, as RPC would report it.
-fn failure(status: StatusCode, body: &[u8]) -> Error {
-    Error::Agent(match String::from_utf8_lossy(body).trim_end() {
-        _ if status == StatusCode::NOT_FOUND => UNSUPPORTED.to_owned(),
-        "" => status.to_string(),
-        message => message.to_owned(),
-    })
 }
 
 /// The method, path and body of a request. Reads use GET, because an agent may accept POST only from some clients.

@@ -3,7 +3,8 @@
 pub mod client;
 pub mod connect_hint;
 mod control;
+mod installed;
 mod options;
 pub mod rpc;
-pub(crate) mod token_file;
+pub mod token_file;
 pub mod web;

@@ -15,7 +15,7 @@ use tidings_client::socket_path;
 use tidings_net::http::Client;
 use tidings_net::tls::{self, Security};
 
-use super::token_file;
+use super::{installed, token_file};
 use crate::terminal::{Failure, Terminal};
 
 /// The default port of the HTTP API.
@@ -70,6 +70,10 @@ pub(super) struct CommonOptions {
     /// [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
+
+    /// The server need not be this host's installed agent, even at that agent's address.
+    #[arg(skip)]
+    pub(super) allows_other_server: bool,
 }
 
 /// The address of an HTTP API.
@@ -108,6 +112,11 @@ impl Server {
         terminal.variable(&ADDR_VARIABLES).map(|addr| Server::parse(&addr, terminal))
     }
 
+    /// The name of the variable that [`of_environment`](Self::of_environment) uses.
+    pub(super) fn variable(terminal: &Terminal<'_>) -> Option<&'static str> {
+        first_set(&ADDR_VARIABLES, terminal)
+    }
+
     pub(super) fn url(&self) -> String {
         match socket_path(&self.addr) {
             Some(_) => self.addr.clone(),
@@ -123,6 +132,22 @@ impl CommonOptions {
         given
             .or_else(|| Server::of_environment(terminal))
             .unwrap_or_else(|| Server::parse("127.0.0.1", terminal))
+    }
+
+    /// Fails if another user's process has taken the address of this host's installed agent, unless a flag names it.
+    pub(super) fn check_listener(&self, terminal: &Terminal<'_>) -> Result<(), Failure> {
+        let is_chosen = self.http_addr.is_some() || self.allows_other_server;
+        if is_chosen { Ok(()) } else { installed::check_listener(&self.server(terminal).addr) }
+    }
+
+    /// A [`client`](Self::client) of the [`server`](Self::server) that these options select.
+    pub(super) fn selected_client(
+        &self,
+        response_max: usize,
+        terminal: &Terminal<'_>,
+    ) -> Result<Client, Failure> {
+        self.check_listener(terminal)?;
+        self.client(self.server(terminal), response_max, terminal)
     }
 
     /// A client of `server` that sends the token, for responses of up to `response_max` bytes.
@@ -254,6 +279,16 @@ impl CommonOptions {
         }
     }
 
+    /// The flag or variable that provides the [`token`](Self::token), as messages name it.
+    pub(super) fn token_source(&self, terminal: &Terminal<'_>) -> Option<String> {
+        match (&self.token, &self.token_file) {
+            (Some(_), _) => Some("-token".to_owned()),
+            (None, Some(_)) => Some("-token-file".to_owned()),
+            (None, None) => first_set(&[TOKEN_VARIABLES, TOKEN_FILE_VARIABLES].concat(), terminal)
+                .map(|name| format!("${name}")),
+        }
+    }
+
     pub(super) fn has_token_flag(&self) -> bool {
         self.token.is_some() || self.token_file.is_some()
     }
@@ -280,15 +315,18 @@ fn verifies(terminal: &Terminal<'_>) -> Result<bool, Failure> {
 pub(super) fn token_variable(terminal: &Terminal<'_>) -> Option<String> {
     // Commands that reconnect read the token again.
     static WARNED: Once = Once::new();
-    let first_set =
-        |names: [&'static str; 2]| names.into_iter().find(|name| terminal.variable(&[name]).is_some());
-    let used = first_set(TOKEN_VARIABLES)?;
-    if let Some(ignored) = first_set(TOKEN_FILE_VARIABLES) {
+    let used = first_set(&TOKEN_VARIABLES, terminal)?;
+    if let Some(ignored) = first_set(&TOKEN_FILE_VARIABLES, terminal) {
         let warning =
             format!("both {used} and {ignored} are set; using {used}. Unset it to use the token file");
         WARNED.call_once(|| _ = writeln!(std::io::stderr(), "Warning: {warning}"));
     }
-    terminal.variable(&[used])
+    terminal.variable(&[used]).inspect(|token| token_file::warn_if_wrapped(token, format_args!("${used}")))
+}
+
+/// The name of the first of these variables that has a value.
+pub(super) fn first_set(names: &[&'static str], terminal: &Terminal<'_>) -> Option<&'static str> {
+    names.iter().copied().find(|name| terminal.variable(&[name]).is_some())
 }
 
 pub(super) fn token_file_variable(terminal: &Terminal<'_>) -> Option<PathBuf> {

@@ -17,14 +17,10 @@ use super::client::Client;
 use super::control::{ControlApi, OpenError};
 use super::options::{self, CommonOptions, RESPONSE_MAX, Server, remote_host};
 use super::web::HttpClient;
-use super::{connect_hint, token_file};
+use super::{connect_hint, installed, token_file};
 use crate::terminal::{Context as _, Failure, Terminal};
 
 const DEFAULT_ADDR: &str = "127.0.0.1:7373";
-/// Where an agent from `tidings setup` serves RPC. Only root and the agent's user can reach it.
-const SETUP_SOCKET: &str = "/var/lib/tidings/rpc.sock";
-/// The directory that shows any user that this host has such an agent.
-const SETUP_DIR: &str = "/etc/tidings/setup";
 /// An HTTP API on this host with one of these ports is taken to belong to the agent at [`DEFAULT_ADDR`].
 const DEFAULT_HTTP_PORTS: [&str; 2] = [":8500", ":8501"];
 const ADDR_VARIABLES: [&str; 2] = ["TIDINGS_RPC_ADDR", "SERF_RPC_ADDR"];
@@ -124,9 +120,10 @@ impl RpcFlags {
         if other_host(&server.addr).is_none() || resolves_to_this_host() {
             return Ok(());
         }
+        let local = if installed::is_operable() { installed::SOCKET } else { DEFAULT_ADDR };
         Err(Failure::Line(format!(
             "Error: $TIDINGS_HTTP_ADDR or $CONSUL_HTTP_ADDR names another host, so it is unclear which agent should \
-             leave. No agent was stopped. Pass -http-addr={} to stop that agent, or -rpc-addr={DEFAULT_ADDR} to stop \
+             leave. No agent was stopped. Pass -http-addr={} to stop that agent, or -rpc-addr={local} to stop \
              the one on this host",
             server.url()
         )))
@@ -143,12 +140,18 @@ impl RpcFlags {
                 "Error: {flag} uses the HTTP API, so it cannot be combined with -rpc-addr or -rpc-auth"
             )));
         }
-        self.common.client(self.common.server(terminal), RESPONSE_MAX, terminal).map(HttpClient::new)
+        self.common.selected_client(RESPONSE_MAX, terminal).map(HttpClient::new)
     }
 
     /// Connects to the agent.
     pub async fn connect(&self, terminal: &Terminal<'_>) -> Result<Client, Failure> {
         let mut interface = self.interface(terminal)?;
+        let is_chosen = interface == Interface::HttpByFlag
+            || self.has_configuration
+            || self.named_rpc_addr(terminal).is_some();
+        if !is_chosen && installed::is_operable() {
+            return self.connect_installed(terminal).await;
+        }
         // An agent that runs Consul's configuration has no RPC, and `consul members` must find it without any flags.
         if interface == Interface::Rpc
             && is_named_consul()
@@ -156,7 +159,7 @@ impl RpcFlags {
             && self.rpc_auth.is_none()
             && !self.has_configuration
             && terminal.variable(&KEY_VARIABLES).is_none()
-            && !is_listening(DEFAULT_ADDR).await
+            && !has_default_rpc().await
         {
             interface = Interface::HttpByFlag;
         }
@@ -180,9 +183,7 @@ impl RpcFlags {
         // agent, or `leave` would stop another one. `-token` is newer, and is meant for the agent that the variable names.
         let prefers_rpc = interface == Interface::HttpByVariable && !self.common.has_literal_token();
         let local_rpc = async || self.connect_rpc(self.common.token_of_flags()?, terminal).await;
-        let may_be_second_agent =
-            is_local && !DEFAULT_HTTP_PORTS.iter().any(|port| server.addr.ends_with(port));
-        if prefers_rpc && !may_be_second_agent && is_listening(DEFAULT_ADDR).await {
+        if prefers_rpc && !may_be_second_agent(&server) && has_default_rpc().await {
             if other_host(&server.addr).is_some() {
                 warn_of_fallback(format_args!(
                     "this host has its own agent, so this command does not use {url}"
@@ -190,7 +191,7 @@ impl RpcFlags {
             }
             return local_rpc().await;
         }
-        let error = match ControlApi::open(self.common.client(server, RESPONSE_MAX, terminal)?).await {
+        let error = match ControlApi::open(self.common.selected_client(RESPONSE_MAX, terminal)?).await {
             Ok(api) => return Ok(Client::Http(api)),
             Err(error) => error,
         };
@@ -209,6 +210,39 @@ impl RpcFlags {
         }
         let hint = "this address comes from $TIDINGS_HTTP_ADDR or $CONSUL_HTTP_ADDR; to use RPC instead, pass -rpc-addr";
         Err(Failure::Hinted(message, hint))
+    }
+
+    /// Connects without ever trying [`DEFAULT_ADDR`], even if the installed agent is down. Its socket grants all
+    /// permissions, so a command with a token, or for another agent, uses HTTP.
+    async fn connect_installed(&self, terminal: &Terminal<'_>) -> Result<Client, Failure> {
+        let key_variable = options::first_set(&KEY_VARIABLES, terminal).map(|name| format!("${name}"));
+        if let Some(source) = self.rpc_auth.as_ref().map(|_| "-rpc-auth".to_owned()).or(key_variable) {
+            return Err(Failure::Line(format!(
+                "Error: {source} is set, but the agent from `tidings setup` takes no RPC key. Remove it to use that \
+                 agent, or pass -rpc-addr to use another one"
+            )));
+        }
+        let (server, token) = (self.common.server(terminal), self.common.token_source(terminal));
+        let is_other_agent = other_host(&server.addr).is_some() || may_be_second_agent(&server);
+        if token.is_none() && !is_other_agent {
+            let connected = tidings_client::Client::connect(installed::SOCKET, None).await;
+            return connected.map(Client::Rpc).map_err(|error| {
+                let hint = "the agent from `tidings setup` does not respond; check `systemctl status tidings`. To use \
+                            another agent, pass -rpc-addr";
+                Failure::Hinted(format!("{}: {error}", rpc_error_prefix()), hint)
+            });
+        }
+        let variable = Server::variable(terminal).filter(|_| is_other_agent).map(|name| format!("${name}"));
+        let sources = Vec::from_iter(variable.into_iter().chain(token)).join(" and ");
+        let hint = format!("Without {sources}, this command would use the socket of this host's agent");
+        match ControlApi::open(self.common.selected_client(RESPONSE_MAX, terminal)?).await {
+            Ok(api) => Ok(Client::Http(api.with_denial_hint(&hint))),
+            Err(error) => {
+                let (url, error) = (server.url(), error.to_string());
+                let error = error.trim_end_matches('.');
+                Err(Failure::Line(format!("Error connecting to the agent at {url}: {error}. {hint}")))
+            }
+        }
     }
 
     fn effective_rpc_addr(&self, terminal: &Terminal<'_>) -> String {
@@ -231,6 +265,9 @@ impl RpcFlags {
 
     async fn connect_rpc(&self, key: Option<String>, terminal: &Terminal<'_>) -> Result<Client, Failure> {
         let addr = self.effective_rpc_addr(terminal);
+        if self.named_rpc_addr(terminal).is_none() {
+            installed::check_listener(&addr)?;
+        }
         // An agent without ACLs accepts no token, although the environment has one for HTTP.
         let (key, is_optional) = match key {
             Some(key) => (Some(key), self.is_configured),
@@ -247,21 +284,18 @@ impl RpcFlags {
         let tries_socket = is_default_closed
             && key.is_none()
             && self.is_unspecified(terminal)
-            && Path::new(SETUP_SOCKET).exists();
+            && Path::new(installed::SOCKET).exists();
         if tries_socket {
-            connected = tidings_client::Client::connect(SETUP_SOCKET, None).await;
+            connected = tidings_client::Client::connect(installed::SOCKET, None).await;
         }
-        let what = if crate::style::is_interactive() {
-            "Error: cannot connect to the agent's RPC"
-        } else {
-            "Error connecting to Serf agent"
-        };
+        let what = rpc_error_prefix();
         if let Err(error) = &connected
             && is_default_closed
             && !tries_socket
-            && Path::new(SETUP_DIR).exists()
+            && installed::exists()
         {
-            let hint = "if this host's agent is running, run the command as root without a token, or pass -http-addr=127.0.0.1";
+            let hint =
+                "if this host's agent is running, run the command as root, or pass -http-addr=127.0.0.1";
             return Err(Failure::Hinted(format!("{what}: {error}"), hint));
         }
         if let Err(Error::Dial(error)) = &connected
@@ -294,8 +328,24 @@ fn other_host(addr: &str) -> Option<String> {
     }
 }
 
-async fn is_listening(addr: &str) -> bool {
-    tokio::net::TcpStream::connect(addr).await.is_ok()
+/// Whether an HTTP API is on this host, but not at a default port.
+fn may_be_second_agent(server: &Server) -> bool {
+    remote_host(&server.addr).is_none() && !DEFAULT_HTTP_PORTS.iter().any(|port| server.addr.ends_with(port))
+}
+
+/// Whether an agent that this user may mean listens on [`DEFAULT_ADDR`].
+async fn has_default_rpc() -> bool {
+    installed::check_listener(DEFAULT_ADDR).is_ok()
+        && tokio::net::TcpStream::connect(DEFAULT_ADDR).await.is_ok()
+}
+
+/// Scripts get Serf's text.
+fn rpc_error_prefix() -> &'static str {
+    if crate::style::is_interactive() {
+        "Error: cannot connect to the agent's RPC"
+    } else {
+        "Error connecting to Serf agent"
+    }
 }
 
 fn warn_of_fallback(reason: std::fmt::Arguments<'_>) {

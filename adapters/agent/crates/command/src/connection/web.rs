@@ -52,7 +52,20 @@ impl HttpFlags {
         terminal: &Terminal<'_>,
         answer_max: usize,
     ) -> Result<HttpClient, Failure> {
-        self.common.client(self.common.server(terminal), answer_max, terminal).map(HttpClient::new)
+        self.common.selected_client(answer_max, terminal).map(HttpClient::new)
+    }
+
+    /// For code that connects without [`client`](Self::client), which makes the same check.
+    ///
+    /// # Errors
+    /// Another user's process has taken the address of this host's installed agent.
+    pub fn check_listener(&self, terminal: &Terminal<'_>) -> Result<(), Failure> {
+        self.common.check_listener(terminal)
+    }
+
+    /// Turns that check off, for a server that is not meant to be this host's agent.
+    pub const fn allow_other_server(&mut self) {
+        self.common.allows_other_server = true;
     }
 
     /// Builds a client for an address that the user gave in another way.
@@ -116,8 +129,7 @@ pub struct ApiFlags {
 
 impl ApiFlags {
     pub fn client(&self, terminal: &Terminal<'_>) -> Result<HttpClient, Failure> {
-        let client =
-            HttpClient::new(self.common.client(self.common.server(terminal), RESPONSE_MAX, terminal)?);
+        let client = HttpClient::new(self.common.selected_client(RESPONSE_MAX, terminal)?);
         let client = HttpClient { warns_on_writes: true, ..client };
         Ok(client.in_datacenter(&self.datacenter).allowing_stale(self.stale))
     }

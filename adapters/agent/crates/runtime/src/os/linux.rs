@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::ffi::CString;
+use std::io::BufRead as _;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::PathBuf;
 use std::time::Duration;
 use std::{fs, io};
@@ -147,6 +149,43 @@ fn quantities(text: &str) -> BTreeMap<String, u64> {
 /// Each processor is a paragraph of `name : value` lines.
 fn processors(text: &str) -> Vec<BTreeMap<String, String>> {
     text.split("\n\n").map(|part| pairs(part, ':')).filter(|it| it.contains_key("processor")).collect()
+}
+
+/// The ID of the user whose socket accepts TCP connections to 127.0.0.1 at this port, if there is one.
+pub fn loopback_listener_user(port: u16) -> Option<u32> {
+    // In the order in which the kernel prefers them.
+    let addresses: [IpAddr; 4] = [
+        Ipv4Addr::LOCALHOST.into(),
+        Ipv4Addr::LOCALHOST.to_ipv6_mapped().into(),
+        Ipv4Addr::UNSPECIFIED.into(),
+        Ipv6Addr::UNSPECIFIED.into(),
+    ];
+    let files = ["/proc/net/tcp", "/proc/net/tcp6"].into_iter().filter_map(|path| fs::File::open(path).ok());
+    // The listeners come first, so the connections of a busy host need not be read.
+    let listeners: Vec<(String, u32)> = files
+        .flat_map(|file| {
+            io::BufReader::new(file).lines().skip(1).map_while(|line| {
+                match line.ok()?.split_whitespace().collect::<Vec<_>>()[..] {
+                    [_, local, _, "0A", _, _, _, user, ..] => Some((local.to_owned(), user.parse().ok()?)),
+                    _ => None,
+                }
+            })
+        })
+        .collect();
+    addresses.into_iter().find_map(|ip| {
+        let wanted = format!("{}:{port:04X}", as_in_proc(ip));
+        listeners.iter().find(|(local, _)| *local == wanted).map(|(_, user)| *user)
+    })
+}
+
+/// The kernel prints an address as 32-bit words in the host's byte order.
+fn as_in_proc(ip: IpAddr) -> String {
+    let octets = match ip {
+        IpAddr::V4(ip) => ip.octets().to_vec(),
+        IpAddr::V6(ip) => ip.octets().to_vec(),
+    };
+    let words = octets.chunks(4).map(|it| u32::from_ne_bytes([it[0], it[1], it[2], it[3]]));
+    words.map(|word| format!("{word:08X}")).collect::<Vec<_>>().concat()
 }
 
 #[cfg(test)]

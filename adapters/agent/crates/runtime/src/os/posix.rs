@@ -100,3 +100,9 @@ pub fn host_info() -> HostInfo {
         ..HostInfo::default()
     }
 }
+
+/// Not known here. Only hosts with the Linux package need it.
+#[cfg(not(target_os = "linux"))]
+pub const fn loopback_listener_user(_port: u16) -> Option<u32> {
+    None
+}
