@@ -1,5 +1,7 @@
 //! Reads certificates and keys from PEM or DER files.
 
+use std::fs::File;
+use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use rustls::pki_types::pem::{self, PemObject as _};
@@ -8,6 +10,9 @@ use thiserror::Error;
 
 use crate::errors::FileError;
 use crate::text;
+
+/// Far more than a system's list of CAs. A device or a pipe may never end.
+const FILE_BYTES_MAX: u64 = 16 << 20;
 
 /// Why a PEM file cannot be used.
 #[derive(Debug, Error)]
@@ -53,7 +58,13 @@ impl Saved {
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, PemError> {
-    std::fs::read(path).map_err(|error| unreadable(path, error))
+    let mut bytes = Vec::new();
+    let read = File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
+    if read.map_err(|error| unreadable(path, error))? as u64 > FILE_BYTES_MAX {
+        let reason = format!("the file is too large (the limit is {} MiB)", FILE_BYTES_MAX >> 20);
+        return Err(PemError::Content { path: path.to_owned(), reason });
+    }
+    Ok(bytes)
 }
 
 /// The error for a file that cannot be read. A key that was given in place of its path is not shown.

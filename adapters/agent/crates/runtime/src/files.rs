@@ -1,6 +1,7 @@
 //! The agent's access to files, through the driver's code and a disk that the simulation can fail.
 
 use std::collections::BTreeMap;
+use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::time::Duration;
@@ -98,6 +99,18 @@ pub fn restore(path: &Path, is_complete: impl Fn(&str) -> bool) {
     {
         remove(&temporary);
     }
+}
+
+/// Reads a file that the user has named, which may be a device or a pipe that never ends.
+///
+/// # Errors
+/// The file cannot be read, or has more than `mib_max` MiB.
+pub fn read_at_most(path: &Path, mib_max: u64) -> io::Result<Vec<u8>> {
+    let (mut bytes, max) = (Vec::new(), mib_max << 20);
+    if fs::File::open(path)?.take(max + 1).read_to_end(&mut bytes)? as u64 > max {
+        return Err(io::Error::other(format!("the file is too large (the limit is {mib_max} MiB)")));
+    }
+    Ok(bytes)
 }
 
 /// Checks that a path can be written or created.

@@ -255,7 +255,9 @@ async fn find_refusal(defined: &Defined, client: &HttpClient) -> Option<String> 
 
 /// The definitions in a file. Services come first, because a check may refer to one.
 pub(crate) fn stanzas(file: &str) -> Result<Vec<Definition>, Failure> {
-    let bytes = std::fs::read(file).map_err(|error| {
+    /// As for the agent's configuration files.
+    const MIB_MAX: u64 = 16;
+    let bytes = tidings_agent_runtime::files::read_at_most(file.as_ref(), MIB_MAX).map_err(|error| {
         let text = format!(
             "Error reading '{file}': open {file}: {}",
             tidings_agent_runtime::util::errors::reason(&error)

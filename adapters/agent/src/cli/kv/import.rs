@@ -2,6 +2,8 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, Read as _};
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use clap::Parser;
@@ -15,6 +17,8 @@ use tidings_agent_store::first_index;
 use super::super::store::{Condition, Store, VALUE_MAX, in_path, set};
 use super::{key, put};
 
+/// Maximum bytes from a pipe or a device. A regular file has an end, and the export of a large store may exceed this.
+const STREAM_BYTES_MAX: u64 = 1 << 30;
 /// Maximum operations per transaction.
 const OPERATIONS_MAX: usize = 64;
 /// An agent's limit on a transaction's bytes, less the envelope.
@@ -60,11 +64,9 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         return Err(Failure::Usage(Some("Specify exactly one file.")));
     };
     let bytes = match word.as_str() {
-        "-" => put::given(b"-", u64::MAX)?,
-        word if word.starts_with('@') || word.trim_start().starts_with('[') => {
-            put::given(word.as_bytes(), u64::MAX)?
-        }
-        file => put::read(file.as_ref(), u64::MAX)?,
+        "-" => put::read_stdin(read_input)?,
+        json if json.trim_start().starts_with('[') => json.into(),
+        file => put::read_file(file.strip_prefix('@').unwrap_or(file).as_ref(), read_input)?,
     };
     let export =
         read(&bytes, key(&flags.prefix)).map_err(|why| Failure::because("Error: cannot import", why))?;
@@ -87,6 +89,17 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         Failure::Line(format!("Error importing: {why}; {written} of {all} keys were confirmed written"))
     })?;
     format.print(terminal, &json!({ "Imported": all }), || format!("Imported {all} keys"))
+}
+
+fn read_input(input: File) -> io::Result<Vec<u8>> {
+    let (mut bytes, max) = (Vec::new(), input.metadata()?.len().max(STREAM_BYTES_MAX));
+    if input.take(max + 1).read_to_end(&mut bytes)? as u64 > max {
+        return Err(io::Error::other(format!(
+            "the input is too large (the limit for a pipe or a device is {} GiB); save it to a file first",
+            STREAM_BYTES_MAX >> 30
+        )));
+    }
+    Ok(bytes)
 }
 
 /// Reads an export. Names of fields may have capitals, as in the answers of the HTTP API.

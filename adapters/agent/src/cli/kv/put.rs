@@ -3,6 +3,7 @@
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::io::{self, Read};
+use std::os::fd::AsFd as _;
 use std::os::unix::ffi::OsStrExt as _;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
@@ -80,7 +81,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let condition = flags.condition()?;
     let (key, value) = match flags.words.as_slice() {
         [word] => (word, Vec::new()),
-        [word, value] => (word, given(value.as_encoded_bytes(), INPUT_MAX)?),
+        [word, value] => (word, given(value.as_encoded_bytes())?),
         [] => return Err(Failure::Usage(Some("Specify a key."))),
         _ => {
             let words =
@@ -118,28 +119,30 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     format.print(terminal, &true, || format!("Success! {done}: {key}"))
 }
 
-/// The value of an argument: itself, a file, or the standard input. Reads at most `max` bytes.
-pub(super) fn given(word: &[u8], max: u64) -> Result<Vec<u8>, Failure> {
+/// The value of an argument: itself, a file, or the standard input.
+fn given(word: &[u8]) -> Result<Vec<u8>, Failure> {
+    let read_value = |input: File| {
+        let mut bytes = Vec::new();
+        if input.take(INPUT_MAX).read_to_end(&mut bytes)? as u64 == INPUT_MAX {
+            let why = format!("the input is too large; a value can be at most {VALUE_MAX} bytes");
+            return Err(io::Error::other(why));
+        }
+        Ok(bytes)
+    };
     match word {
-        b"-" => read_at_most(io::stdin().lock(), max)
-            .map_err(|error| Failure::because("Error reading standard input", reason(&error))),
-        [b'@', file @ ..] => read(OsStr::from_bytes(file), max),
+        b"-" => read_stdin(read_value),
+        [b'@', file @ ..] => read_file(OsStr::from_bytes(file), read_value),
         word => Ok(word.to_vec()),
     }
 }
 
-pub(super) fn read(file: &OsStr, max: u64) -> Result<Vec<u8>, Failure> {
-    File::open(file).and_then(|file| read_at_most(file, max)).map_err(|error| {
-        Failure::Line(format!("Error reading '{}': {}", EscapedText(&file.to_string_lossy()), reason(&error)))
-    })
+pub(super) fn read_stdin(read: fn(File) -> io::Result<Vec<u8>>) -> Result<Vec<u8>, Failure> {
+    let bytes = io::stdin().as_fd().try_clone_to_owned().map(File::from).and_then(read);
+    bytes.map_err(|error| Failure::because("Error reading standard input", reason(&error)))
 }
 
-fn read_at_most(input: impl Read, max: u64) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    if input.take(max).read_to_end(&mut bytes)? as u64 == max {
-        return Err(io::Error::other(format!(
-            "the input is too large; a value can be at most {VALUE_MAX} bytes"
-        )));
-    }
-    Ok(bytes)
+pub(super) fn read_file(file: &OsStr, read: fn(File) -> io::Result<Vec<u8>>) -> Result<Vec<u8>, Failure> {
+    File::open(file).and_then(read).map_err(|error| {
+        Failure::Line(format!("Error reading '{}': {}", EscapedText(&file.to_string_lossy()), reason(&error)))
+    })
 }

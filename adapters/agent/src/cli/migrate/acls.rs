@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
+use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -133,8 +134,9 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
 }
 
 fn check_replaceable(file: &Path) -> Result<(), Failure> {
-    match fs::read(file) {
-        Ok(old) if !old.is_empty() && !old.starts_with(HEADER.as_bytes()) => Err(Failure::Line(format!(
+    let mut start = Vec::new();
+    match fs::File::open(file).and_then(|old| old.take(HEADER.len() as u64).read_to_end(&mut start)) {
+        Ok(1..) if start != HEADER.as_bytes() => Err(Failure::Line(format!(
             "Error: {} exists, and this command did not write it; choose another file",
             file.display()
         ))),

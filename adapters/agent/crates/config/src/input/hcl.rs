@@ -57,12 +57,14 @@ fn parse_with(text: &str, dialect: Dialect) -> Result<(Value, Surprises), String
     // Line ends close comments, and become part of heredocs, which may be scripts.
     let text = text.replace("\r\n", "\n");
     let text = &*if dialect == Dialect::Own { text.replace('\r', "\n") } else { text };
-    if text.trim_start().starts_with('{') {
+    let mut parser = Parser { text, at: 0, depth: 0, dialect, surprises: Surprises::default() };
+    // JSON that starts with a comment is invalid, but only its own parser can say why.
+    parser.skip()?;
+    if parser.peek() == Some('{') {
         return text::json(text)
             .map(|value| (value, Surprises::default()))
             .map_err(|error| text::explained(text, &error));
     }
-    let mut parser = Parser { text, at: 0, depth: 0, dialect, surprises: Surprises::default() };
     let map = parser.entries(None)?;
     Ok((map.into(), parser.surprises))
 }

@@ -1,11 +1,11 @@
 //! Chooses the IP version and the address that an agent uses, when it starts.
 
-use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
 
 use tidings_agent_config::{AgentConfig, SeedHost, seed_host};
+use tidings_agent_runtime::files::read_at_most;
 use tidings_agent_runtime::log::{Console, Log};
 use tidings_core::Restored;
 use tidings_tokio::best_address;
@@ -130,7 +130,12 @@ async fn cluster_versions(config: &AgentConfig) -> IpVersions {
     let resolved = lookups.join_all().await.into_iter().filter_map(|lookup| lookup.ok()?.ok());
     addresses.extend(resolved.flatten().map(|addr| addr.ip()));
     let versions = IpVersions::of(addresses);
-    match config.snapshot.as_ref().filter(|_| !versions.any()).map(fs::read) {
+    match config
+        .snapshot
+        .as_ref()
+        .filter(|_| !versions.any())
+        .map(|it| read_at_most(it, super::SNAPSHOT_MIB_MAX))
+    {
         Some(Ok(bytes)) => {
             let known = Restored::read(&bytes, config.core.rejoin_after_leave, config.core.members.max).alive;
             IpVersions::of(known.iter().map(|(_, addr)| addr.ip()))
@@ -166,7 +171,7 @@ pub fn default_address() -> Option<IpAddr> {
 pub fn is_in_snapshot(snapshot: &Path, ip: IpAddr) -> bool {
     let lists_it =
         |bytes: Vec<u8>| Restored::read(&bytes, true, usize::MAX).alive.iter().any(|(_, it)| it.ip() == ip);
-    fs::read(snapshot).is_ok_and(lists_it)
+    read_at_most(snapshot, super::SNAPSHOT_MIB_MAX).is_ok_and(lists_it)
 }
 
 /// Logs why this address is advertised, and warns of one that is probably a mistake.

@@ -36,6 +36,8 @@ const LAST_OUTPUT: Duration = Duration::from_secs(1);
 /// Time for the remaining tasks to be dropped, which removes socket files and ends script checks. A pending DNS lookup
 /// must not delay the exit for longer.
 const LAST_TASKS: Duration = Duration::from_secs(1);
+/// The largest snapshot that the node loads.
+const SNAPSHOT_MIB_MAX: u64 = 256;
 const FLAGS_HINT: &str = "Run `tidings agent -help` to list the flags";
 
 /// Runs `tidings agent` with these arguments, and returns the exit status.

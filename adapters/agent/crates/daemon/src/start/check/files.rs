@@ -13,7 +13,7 @@ use tidings_agent_config::{AgentConfig, ConfigError, StoreConfig};
 use tidings_agent_member::persist::DataError;
 use tidings_agent_member::persist::data_dir::QUERIES;
 use tidings_agent_member::persist::store_files::{self, Holds};
-use tidings_agent_runtime::files::{parent, writable};
+use tidings_agent_runtime::files::{parent, read_at_most, writable};
 use tidings_agent_runtime::util::errors::{FileError, ListenError};
 use tidings_agent_store::disk;
 use tidings_agent_store::tls::TlsError;
@@ -28,6 +28,7 @@ use tidings_replica::File;
 use tidings_tokio::files::is_foreign;
 
 use super::findings::Findings;
+use crate::start::SNAPSHOT_MIB_MAX;
 
 /// Also loads the keyring and the tags into `config`.
 pub(super) fn check(config: &mut AgentConfig, found: &mut Findings) {
@@ -62,7 +63,7 @@ fn check_rewritten(config: &AgentConfig, found: &mut Findings) {
 
 fn check_snapshot(config: &AgentConfig, found: &mut Findings) {
     let Some(path) = &config.snapshot else { return };
-    match fs::read(path) {
+    match read_at_most(path, SNAPSHOT_MIB_MAX) {
         Ok(bytes) => {
             let restored = Restored::read(&bytes, config.core.rejoin_after_leave, config.core.members.max);
             if is_foreign(&bytes, &restored) {
@@ -195,7 +196,11 @@ fn check_certificates(config: &AgentConfig, found: &mut Findings) {
             loaded => found.add_if_failed(loaded).flatten(),
         };
         if let Some(problem) = loaded.and_then(|certificates| certificates.problem()) {
-            found.add(&problem, Some("Renew the certificate, or correct this host's clock".to_owned()));
+            let hint = "Renew the certificate, or correct this host's clock";
+            match found.allows_expired_https {
+                true => found.warn(&format!("Warning: {problem}. {hint}")),
+                false => found.add(&problem, Some(hint.to_owned())),
+            }
         }
     }
     let policy = match config.registry.store_tls.load() {

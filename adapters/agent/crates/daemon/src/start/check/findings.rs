@@ -18,6 +18,8 @@ pub struct Findings {
     pub(super) may_run_elsewhere: bool,
     /// What could not be checked for that reason.
     pub(super) unchecked: Vec<String>,
+    /// The agent runs with an expired HTTPS certificate, so that must not keep `setup` from making other changes.
+    pub(super) allows_expired_https: bool,
 }
 
 impl Findings {

@@ -63,7 +63,11 @@ pub(super) fn run(flags: &Flags, scope: Scope, outputs: &Outputs) -> u8 {
 }
 
 fn examine(flags: &Flags, scope: Scope) -> Findings {
-    let mut found = Findings { may_run_elsewhere: scope == Scope::Configuration, ..Findings::default() };
+    let mut found = Findings {
+        may_run_elsewhere: scope == Scope::Configuration,
+        allows_expired_https: scope == Scope::Setup,
+        ..Findings::default()
+    };
     let (mut settings, unread) = flags.read_all();
     unread.iter().for_each(|source| found.add_source(source));
     if !flags.has_files() && unread.is_empty() {
@@ -118,7 +122,11 @@ fn check_as(user: &ServiceUser, flags: &Flags, mut config: AgentConfig, found: &
         }
     }
     let checked = user.run_as(|| {
-        let mut theirs = Findings { may_run_elsewhere: found.may_run_elsewhere, ..Findings::default() };
+        let mut theirs = Findings {
+            may_run_elsewhere: found.may_run_elsewhere,
+            allows_expired_https: found.allows_expired_https,
+            ..Findings::default()
+        };
         let (settings, unread) = flags.read_all();
         unread.iter().for_each(|source| theirs.add_source(source));
         settings.warn_of_files(&mut |warning| theirs.warn(warning));
