@@ -26,6 +26,8 @@ mod fuzz;
 mod golden;
 mod handlers;
 mod http;
+mod input_files;
+mod installed;
 mod json_logs;
 mod leading;
 mod limits;

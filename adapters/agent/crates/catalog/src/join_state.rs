@@ -67,6 +67,8 @@ struct State {
     /// The snapshot's members have all been tried, and those that did not respond are listed as failed.
     has_rejoin_ended: bool,
     has_joined: bool,
+    /// When the agent started on a restored store, whose cluster probably has other members.
+    restored_at: Option<Instant>,
     /// Readiness is permanent. Otherwise a network partition would take every agent out of its load balancer.
     was_ready: bool,
 }
@@ -83,6 +85,17 @@ impl JoinState {
         // During a retry, the errors of the last attempt are more useful than "no result yet".
         let pending = Attempt::Pending(addresses.into_iter().take(ADDRESSES_MAX).collect());
         state.attempts.entry(method).or_insert((pending, Instant::now()));
+    }
+
+    /// Records that this is the agent's first start on a store that was restored from a backup.
+    pub fn start_on_restored_store(&self) {
+        lock(&self.0).restored_at = Some(Instant::now());
+    }
+
+    /// The time since that start, unless the agent has met another member.
+    pub fn time_alone_since_restore(&self, view: &View) -> Option<Duration> {
+        let state = lock(&self.0);
+        state.restored_at.filter(|_| !state.has_joined && peers(view).next().is_none()).map(|it| it.elapsed())
     }
 
     /// Whether any join has begun that has not succeeded.

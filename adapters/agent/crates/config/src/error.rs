@@ -45,6 +45,13 @@ pub enum ConfigError {
         /// What is wrong with it.
         reason: String,
     },
+    /// The keyring of a host from `tidings setup` cannot be used.
+    #[doc(hidden)]
+    #[error("{reason}")]
+    SetupKeyring {
+        /// What is wrong with it.
+        reason: String,
+    },
     /// The network interface cannot be used.
     #[error("{reason}")]
     Interface {
@@ -104,6 +111,10 @@ impl ConfigError {
             ConfigError::Setting { key: "keyring_file", .. } => {
                 "The keyring file must contain a JSON list of keys, such as [\"KEY\"]. Generate a key with \
                  `tidings keygen`"
+            }
+            ConfigError::SetupKeyring { .. } => {
+                "Run `tidings setup` again with this host's current bundle, which restores a missing gossip \
+                 key. If the keyring file is damaged, move it away first"
             }
             ConfigError::Setting { key: "tags", .. } => "Use either -tag or -tags-file, not both",
             ConfigError::Setting { key: "profile", .. } => "Valid values for -profile are lan, wan and local",

@@ -52,7 +52,7 @@ pub use self::keys::{decode_key, generate_key, read_intact_keyring, render_keyri
 pub use self::listeners::{HttpConfig, RestConfig};
 pub use self::mdns::MdnsConfig;
 pub use self::net::resolve_with_port;
-pub use self::registry::{RegistryConfig, StoreConfig};
+pub use self::registry::{GENERATION_META, RegistryConfig, StoreConfig};
 #[doc(hidden)]
 #[allow(deprecated)]
 pub use self::resolve::Live;

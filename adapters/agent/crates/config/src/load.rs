@@ -8,6 +8,7 @@ use tidings_agent_runtime::util::errors::FileError;
 
 use super::consul::state::KEYRING;
 use super::error::ConfigError;
+use super::registry::GENERATION_META;
 use super::resolve::AgentConfig;
 use super::{keys, tags};
 
@@ -46,7 +47,7 @@ impl AgentConfig {
             .map_err(|error| ConfigError::Setting { key: "data_dir", reason: error.to_string() })?;
         self.check_keyring_alone()?;
         if let Some(path) = &self.keyring_file {
-            let loaded = keys::load_keyring(path).map_err(ConfigError::setting("keyring_file"))?;
+            let loaded = keys::load_keyring(path).map_err(|reason| self.keyring_error(reason))?;
             if let Some(warning) = loaded.set_aside(path, &keys::render_keyring(&loaded.value)) {
                 log(Level::Warn, warning);
             }
@@ -102,14 +103,14 @@ impl AgentConfig {
     #[doc(hidden)]
     pub fn check_files(&mut self) -> Vec<ConfigError> {
         let mut problems = Vec::new();
-        let damaged = |key, path: &Path, damage: Option<String>| {
-            damage.map(|damage| ConfigError::Setting { key, reason: format!("{}: {damage}", path.display()) })
-        };
+        let describe = |path: &Path, damage: &str| format!("{}: {damage}", path.display());
         problems.extend(self.check_tags_alone().err());
         if let Some(path) = &self.tags_file {
             match tags::read_tags(path) {
                 Ok(loaded) => {
-                    problems.extend(damaged("tags_file", path, loaded.damage));
+                    problems.extend(
+                        loaded.damage.map(|it| describe(path, &it)).map(ConfigError::setting("tags_file")),
+                    );
                     self.core.tags = tags::to_core(&loaded.value);
                 }
                 Err(reason) => problems.push(ConfigError::Setting { key: "tags_file", reason }),
@@ -120,10 +121,10 @@ impl AgentConfig {
         if let Some(path) = &self.keyring_file {
             match keys::read_keyring(path) {
                 Ok(loaded) => {
-                    problems.extend(damaged("keyring_file", path, loaded.damage));
+                    problems.extend(loaded.damage.map(|it| self.keyring_error(describe(path, &it))));
                     self.core.security.keys = loaded.value;
                 }
-                Err(reason) => problems.push(ConfigError::Setting { key: "keyring_file", reason }),
+                Err(reason) => problems.push(self.keyring_error(reason)),
             }
         }
         problems
@@ -135,6 +136,14 @@ impl AgentConfig {
         let keyring = &self.core.security.keys;
         let wan = self.registry.wan.gateway.as_ref().and_then(|gateway| gateway.shared_key_warning(keyring));
         wan.into_iter().chain(self.registry.shared_store_key_warning(keyring))
+    }
+
+    /// The usual hint is to generate a key, which would cut a host from `setup` off from its cluster.
+    fn keyring_error(&self, reason: String) -> ConfigError {
+        match self.registry.node_meta.contains_key(GENERATION_META) {
+            true => ConfigError::SetupKeyring { reason },
+            false => ConfigError::Setting { key: "keyring_file", reason },
+        }
     }
 
     fn check_tags_alone(&self) -> Result<(), ConfigError> {

@@ -33,6 +33,9 @@ use crate::handlers::watch::WatchConfig;
 
 /// The name is used as a DNS label.
 const DATACENTER_MAX: usize = 63;
+/// The key in `node_meta` with the generation of the host's bundle. Only hosts from `tidings setup` have it.
+#[doc(hidden)]
+pub const GENERATION_META: &str = "tidings-generation";
 
 /// Where keys, sessions and locks are stored.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -10,6 +10,7 @@ use tidings_agent_command::terminal::{Context as _, Failure, Terminal};
 use tidings_agent_runtime::util::quote::{EscapedText, Quoted};
 use tidings_client::Error;
 use tidings_client::protocol::MembersFiltered;
+use tidings_core::CommandError;
 
 use super::info::is_tidings;
 
@@ -54,7 +55,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
             Ok(body) => answer = Some(serde_json::from_slice::<RemovalSummary>(&body).context(FAILED)?),
             // An older agent closes the connection on an unknown request.
             Err(Error::Closed) => client = flags.rpc.connect(terminal).await?,
-            Err(error) => return Err(Failure::because(FAILED, error)),
+            Err(error) => return Err(explained(&client, node, &error).await),
         }
     }
     match (answer, format) {
@@ -74,6 +75,18 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         }
         (None, Format::Text) => force_leave_unverified(&client, node, flags.prune).await,
     }
+}
+
+/// A new server learns of the lost ones only from the other members.
+async fn explained(client: &Client, node: &str, error: &Error) -> Failure {
+    let is_unknown = error.to_string().contains(&CommandError::UnknownMember(node.to_owned()).to_string());
+    if is_unknown && client.members_filtered(MembersFiltered::default()).await.is_ok_and(|all| all.len() == 1)
+    {
+        let hint = "this agent knows no other member yet, so nothing was removed. Wait until `tidings members` lists \
+                    the other hosts, and try again";
+        return Failure::Hinted(format!("{FAILED}: {error}"), hint);
+    }
+    Failure::because(FAILED, error)
 }
 
 /// The fallback for agents that do not report the outcome.

@@ -8,7 +8,8 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 
 use super::helpers::{backup, contents, entry, lock, noise, set_key};
-use crate::support::{Agent, Http as _, Output, own_addr, shell, tidings};
+use crate::support::wait::until;
+use crate::support::{Agent, Host, Http as _, Output, own_addr, shell, tidings};
 
 fn add_query(agent: &Agent, name: &str) {
     agent.post("/v1/query", json!({"Name": name, "Service": {"Service": "web"}})).send().ok();
@@ -134,4 +135,22 @@ fn a_restore_into_another_datacenter_prints_a_warning() {
     restore_offline(&dir.path().join("new"), &file).without_stderr();
     let agent = Agent::named("new").store().dir(&dir).arg("-datacenter=paris").start();
     agent.wait_for("is from datacenter \"tokyo\", but this agent is in \"paris\"", 1);
+}
+
+#[test]
+fn a_restored_server_is_not_healthy_until_its_clients_have_found_it() {
+    let (old, host) = (Agent::named("old").store().start(), Host::own());
+    let (file, seed) = (old.path("store.snap"), format!("-retry-join={}", host.addr(7946)));
+    backup(&old, &file);
+    let mut new = Agent::named("new").on(host).store().arg(&seed).build();
+    restore_offline(&new.path("new"), &file).succeeds();
+    new.start();
+    new.command("doctor").fails_with(1).stdout_has("no other member has found it yet");
+    new.command("force-leave old").fails_with(1).stderr_has("knows no other member yet");
+    let client = Agent::named("client").fixed_addresses().arg(&seed).start();
+    until("the finding ends", || new.command("doctor").run().is_success());
+    assert!(!new.command("force-leave old").fails_with(1).stderr.contains("knows no other member"));
+    client.command("leave").succeeds();
+    new.restart("TERM");
+    assert!(!new.command("doctor").run().stdout.contains("restored store"));
 }

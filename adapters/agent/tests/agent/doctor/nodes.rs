@@ -60,3 +60,15 @@ fn a_node_without_the_zone_key_is_named_only_if_that_changes_a_lookup() {
         wait_for_finding(asked, "zone-missing", &["client", "plain"]);
     }
 }
+
+#[test]
+fn clones_that_share_a_node_id_are_named_until_one_gets_its_own() {
+    let a = Agent::named("a").fixed_addresses().data_dir().start();
+    let clone = Agent::named("clone").fixed_addresses().data_dir().join(a.gossip());
+    let mut clone = clone.file("clone/node-id", a.read("a/node-id")).start();
+    let other = ready_member("other", Some(&a), &json!({}));
+    wait_for_finding(&other, "shared-id", &["a", "clone"]);
+    std::fs::remove_file(clone.path("clone/node-id")).unwrap();
+    clone.restart("TERM");
+    wait_for_finding(&other, "shared-id", &[]);
+}

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::time::Duration;
 
 use rcgen::{CertificateParams, KeyPair, date_time_ymd};
 use serde_json::json;
@@ -87,10 +88,38 @@ fn a_certificate_outside_its_validity_period_is_reported_everywhere() {
     ] {
         issue(from, until);
         check_config(dir.path()).fails_with(1).stdout_has(problem);
-        host.command("reload").run().stderr_has(problem);
+        host.command("reload").succeeds().stderr_has(problem);
         first_finding(&host, problem);
         let metrics = host.get("/metrics").send().text();
         assert!(metrics.contains(&format!("tidings_tls_certificate_expiry_timestamp_seconds {expiry}\n")));
+    }
+}
+
+#[test]
+fn every_member_reports_an_https_certificate_that_is_due_for_renewal() {
+    let (dir, now) = (tempfile::tempdir().unwrap(), chrono::Utc::now().timestamp());
+    let issue = |age_days: i64, days_left: i64| {
+        let (mut params, key) = (CertificateParams::default(), KeyPair::generate().unwrap());
+        let time = |days: i64| date_time_ymd(1970, 1, 1) + Duration::from_secs((now + days * 86_400) as u64);
+        (params.not_before, params.not_after) = (time(-age_days), time(days_left));
+        fs::write(dir.path().join("tls.crt"), params.self_signed(&key).unwrap().pem()).unwrap();
+        fs::write(dir.path().join("tls.key"), key.serialize_pem()).unwrap();
+    };
+    issue(1, 800);
+    let a = Agent::named("a").fixed_addresses().args(TLS).dir(&dir).start();
+    let b = Agent::named("b").fixed_addresses().join(a.gossip()).start();
+    for (age, left, notice) in [(700, 89, 90), (700, 91, 90), (21, 9, 10), (19, 11, 10)] {
+        issue(age, left);
+        a.command("reload").succeeds();
+        let renewal = now + (left - notice) * 86_400;
+        let gauge = format!("tidings_tls_certificate_renewal_timestamp_seconds {renewal}\n");
+        assert!(a.get("/metrics").send().text().contains(&gauge), "{gauge}");
+        for asked in [&a, &b] {
+            match left < notice {
+                true => drop(first_finding(asked, "a (certificate-expiry)")),
+                false => wait_until_healthy(asked),
+            }
+        }
     }
 }
 

@@ -9,11 +9,13 @@ pub(crate) mod join;
 pub mod local;
 mod members;
 mod names;
+mod node_ids;
 mod other_stores;
 mod recent;
 mod results;
 pub(crate) mod self_check;
 pub(crate) mod settings;
+pub(crate) mod setup_advice;
 pub mod store;
 mod store_tls;
 mod zones;
@@ -69,6 +71,7 @@ pub(crate) async fn run(operator: Operator, _request: Request) -> Result<DoctorR
             answer.findings.extend(catalog::findings(control, &evidence.witnesses).await);
             answer.findings.extend(zones::finding(&operator));
             answer.findings.extend(names::findings(&operator));
+            answer.findings.extend(node_ids::findings(control));
             answer.findings.extend(zones::missing(&operator, &members));
             answer.findings.extend(of_configuration(&operator).chain(border));
             let own_name = &control.node().config().name;
@@ -80,6 +83,8 @@ pub(crate) async fn run(operator: Operator, _request: Request) -> Result<DoctorR
                 }
             }
             answer.add_member_checks(&members, &operator.caller, own_name);
+            answer.unchecked.extend(join::unchecked(control));
+            setup_advice::apply(control, &mut answer.findings);
             answer.findings.sort_by_key(|finding| finding.past);
             answer.suggestions.extend(store::suggestions(control));
             Ok(answer)
@@ -95,7 +100,8 @@ pub(crate) async fn run(operator: Operator, _request: Request) -> Result<DoctorR
 pub(crate) fn of_configuration(operator: &Operator) -> impl Iterator<Item = Finding> {
     let control = &operator.control;
     let mismatches = [access::finding(control), settings::datacenter(control), settings::etcd(control)];
-    let local = operator.local.findings(&control.node().config().name);
+    let name = &control.node().config().name;
+    let local = operator.local.certificate_finding(name).into_iter().chain(operator.local.findings(name));
     mismatches.into_iter().flatten().chain(access::own_findings(control, &operator.local)).chain(local)
 }
 

@@ -6,6 +6,7 @@ use tidings_agent_store::replicated::status::ReplicaReport;
 use tidings_agent_store::tracker::{Location, StoreState};
 
 use super::examine::finding::Finding;
+use super::examine::setup_advice;
 use super::examine::store::{Examined, OUT_OF_SPACE, examine, warnings};
 use super::operator::{OperationError, Operator};
 use super::serf::Nothing;
@@ -56,7 +57,9 @@ pub(super) async fn run(operator: Operator, _: Nothing) -> Result<StoreStatus, O
     let Examined { location: Location { state, id, replication }, report, finding } = examine(control).await;
     let mut problems =
         finding.into_iter().chain(replication.and_then(|it| differing_acls(&it.acl_groups(control.node()))));
-    let (finding, warnings) = (problems.next(), problems.chain(warnings(control, report.as_ref())).collect());
+    let mut finding = problems.next();
+    let mut warnings = Vec::from_iter(problems.chain(warnings(control, report.as_ref())));
+    setup_advice::apply(control, finding.iter_mut().chain(&mut warnings));
     let leaving = control.backend().and_then(|it| it.replicated()?.status().leaving);
     let kind = match (&state, control.backend().as_deref()) {
         _ if report.is_some() => StoreKind::Replicated,

@@ -48,7 +48,7 @@ use tidings_agent_member::control::Control;
 use tidings_agent_member::event_hub::Hub;
 use tidings_agent_member::federation::Federation;
 use tidings_agent_member::handlers::Handlers;
-use tidings_agent_member::persist::SnapshotMembers;
+use tidings_agent_member::persist::{SnapshotMembers, offline_restore};
 use tidings_agent_runtime::log::Log;
 use tidings_agent_runtime::threads::NodeThread;
 use tidings_agent_runtime::util::listen::{self, RpcListener};
@@ -120,7 +120,14 @@ impl Agent {
         };
         thread.keep_for(&node);
         match Agent::serve(config, log, parts, members, node.clone(), events, is_embedded).await {
-            Ok(agent) => Ok(agent),
+            Ok(agent) => {
+                let is_restored = config.registry.data_dir.as_deref().is_some_and(offline_restore::take_mark);
+                // Without seeds, the agent is probably meant to be alone.
+                if is_restored && !config.retry_join.is_empty() {
+                    agent.control.join_state().start_on_restored_store();
+                }
+                Ok(agent)
+            }
             Err(start) => Err(match node.shutdown().await {
                 Ok(()) | Err(Error::Stopped) => start,
                 Err(stop) => StartError::Stop { start: Box::new(start), stop },

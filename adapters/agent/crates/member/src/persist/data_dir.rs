@@ -30,6 +30,8 @@ pub const APPS: &str = "apps.json";
 
 /// The file that an agent locks.
 pub(super) const LOCK: &str = "lock";
+/// An empty file that marks a restore, until an agent has started in the directory.
+pub(super) const RESTORED: &str = "store-restored";
 /// The file with the ID of the store in the directory.
 pub(super) const STORE_ID: &str = "store-id";
 /// The file with the name of the datacenter that the directory's contents come from.

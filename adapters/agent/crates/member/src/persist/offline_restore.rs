@@ -18,7 +18,7 @@ use tidings_core::Time;
 use tidings_core::log::Defect;
 use tidings_core::store::log;
 
-use super::data_dir::{DATACENTER, DataDir, LOCK, STORE_ID};
+use super::data_dir::{DATACENTER, DataDir, LOCK, RESTORED, STORE_ID};
 use super::{DataError, store_files};
 
 pub struct Restored {
@@ -85,6 +85,7 @@ pub fn restore(dir: &Path, backup: Backup, source: Option<&str>) -> Result<Resto
         // The agent compares it with its configuration when it starts.
         stage(dir.join(DATACENTER), source.as_bytes())?;
     }
+    stage(dir.join(RESTORED), &[])?;
     let (bytes, report) = restored_log(store, backup, uuid::random()?.into());
     stage(fs::canonicalize(&path).unwrap_or(path), &bytes)?;
 
@@ -98,6 +99,11 @@ pub fn restore(dir: &Path, backup: Backup, source: Option<&str>) -> Result<Resto
     undo.files.clear();
     undo.dirs.clear();
     Ok(Restored { report, datacenter, damage })
+}
+
+/// Whether no agent has started in the directory since a restore. Only the first call returns true.
+pub fn take_mark(dir: &Path) -> bool {
+    fs::remove_file(dir.join(RESTORED)).is_ok()
 }
 
 /// Gives a new file to the owner of the directory. The restore usually runs as root, and the agent does not.

@@ -26,6 +26,8 @@ const SECTIONS: &[(&str, &[Row])] = &[
         ("build.info", Gauge, "none", "Always 1. The labels `version` and `commit` identify the agent's build"),
         ("tls.certificate.expiry.timestamp.seconds", Gauge, "seconds",
             "Unix time at which the first certificate in the HTTPS server's chain expires. Reported only with HTTPS"),
+        ("tls.certificate.renewal.timestamp.seconds", Gauge, "seconds",
+            "Unix time from which that certificate is due for renewal. Reported only with HTTPS"),
         ("process.resident_memory.bytes", Gauge, "bytes", "Resident memory (RSS) of the agent"),
         ("agent.disk.failing", Gauge, "none",
             "1 while writes of the agent's registrations or snapshot fail, hang or need reserved space, and otherwise 0"),

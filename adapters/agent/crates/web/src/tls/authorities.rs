@@ -176,7 +176,7 @@ impl Authority {
             .validity
             .check(now)
             .map_err(|period| Distrust::Clock(format!("has a CA that {period}")))?;
-        Ok(self.profile.validity.expiry())
+        Ok(self.profile.validity.expiry_of_ca())
     }
 }
 

@@ -74,11 +74,12 @@ impl AgentIdentity {
 
     /// When this agent's certificate or its CA expires.
     pub fn expiry(&self, role: Role) -> Option<Expiry> {
-        let periods = Validity::of(&self.chain).into_iter().chain(self.authorities.validity());
+        let own = Validity::of(&self.chain).map(Validity::expiry);
+        let ca = self.authorities.validity().map(Validity::expiry_of_ca);
         self.authorities
             .verify(&self.chain, role)
             .ok()
-            .or_else(|| periods.map(Validity::expiry).reduce(Expiry::earliest))
+            .or_else(|| own.into_iter().chain(ca).reduce(Expiry::earliest))
     }
 }
 

@@ -29,19 +29,31 @@ pub struct Expiry {
     pub at: DateTime<Utc>,
     /// From then on, operators are warned.
     pub renew_by: DateTime<Utc>,
+    /// The same for the CA alone, if it is known. From then on, a new certificate from that CA does not help.
+    pub replace_ca_by: Option<DateTime<Utc>>,
 }
 
 impl Expiry {
     pub(super) fn earliest(self, other: Expiry) -> Expiry {
-        Expiry { at: self.at.min(other.at), renew_by: self.renew_by.min(other.renew_by) }
+        Expiry {
+            at: self.at.min(other.at),
+            renew_by: self.renew_by.min(other.renew_by),
+            replace_ca_by: self.replace_ca_by.into_iter().chain(other.replace_ca_by).min(),
+        }
     }
 }
 
 impl Validity {
-    /// Tools usually renew a short-lived certificate when a third of its lifetime is left, so the warning comes after that.
-    pub(super) fn expiry(self) -> Expiry {
-        let notice = ((self.not_after - self.not_before) / 4).min(TimeDelta::days(14));
-        Expiry { at: self.not_after, renew_by: self.not_after - notice }
+    /// Nobody expects a renewal after years without one, so the warning comes early: 90 days ahead, or when a third of a
+    /// shorter lifetime is left.
+    pub fn expiry(self) -> Expiry {
+        let notice = ((self.not_after - self.not_before) / 3).min(TimeDelta::days(90));
+        Expiry { at: self.not_after, renew_by: self.not_after - notice, replace_ca_by: None }
+    }
+
+    pub(super) fn expiry_of_ca(self) -> Expiry {
+        let expiry = self.expiry();
+        Expiry { replace_ca_by: Some(expiry.renew_by), ..expiry }
     }
 
     /// `None` if no certificate can be parsed.
@@ -71,5 +83,19 @@ impl Validity {
     pub fn problem(self, key: &str) -> Option<String> {
         let what = self.check(UnixTime::now()).err()?;
         Some(format!("A certificate in '{key}' {what}, so TLS connections that verify it fail"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn warnings_start_90_days_ahead_or_at_a_third_of_a_shorter_lifetime() {
+        for (lifetime, notice) in [(3650, 90), (824, 90), (270, 90), (90, 30), (3, 1)] {
+            let not_before = DateTime::UNIX_EPOCH;
+            let expiry = Validity { not_before, not_after: not_before + TimeDelta::days(lifetime) }.expiry();
+            assert_eq!(expiry.at - expiry.renew_by, TimeDelta::days(notice), "{lifetime} days");
+        }
     }
 }

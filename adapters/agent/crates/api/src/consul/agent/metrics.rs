@@ -10,6 +10,7 @@ use tidings_agent_runtime::env;
 use tidings_agent_runtime::version::{VERSION, commit};
 use tidings_agent_web::request::Request;
 use tidings_agent_web::response::{Body, Response};
+use tidings_agent_web::tls::Validity;
 use tidings_core::Status;
 use tidings_core::registry::check::Health;
 
@@ -58,9 +59,13 @@ async fn collect(api: &ConsulApi, caller: &Caller) -> Vec<Family> {
     let disk = api.operator.as_ref().and_then(|operator| operator.local.disk_problem());
     gauges.push(("agent.disk.failing", u64::from(disk.is_some())));
     let validity = api.operator.as_ref().and_then(|operator| operator.local.certificates.get()?.validity());
-    gauges.extend(validity.map(|it| {
-        ("tls.certificate.expiry.timestamp.seconds", it.not_after.timestamp().try_into().unwrap_or(0))
-    }));
+    if let Some(expiry) = validity.map(Validity::expiry) {
+        let times = [
+            ("tls.certificate.expiry.timestamp.seconds", expiry.at),
+            ("tls.certificate.renewal.timestamp.seconds", expiry.renew_by),
+        ];
+        gauges.extend(times.map(|(name, time)| (name, time.timestamp().try_into().unwrap_or(0))));
+    }
     let gate = api.control.gate();
     gauges.extend(gate.has_api().then(|| ("access.cache.age.seconds", gate.cache().age().as_secs())));
     let [wan_gauges, wan_counters] = api.federation.metrics();

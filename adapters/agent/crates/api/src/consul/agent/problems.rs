@@ -7,7 +7,7 @@ use tidings_agent_web::response::{self, Response};
 
 use crate::consul::api::ConsulApi;
 use crate::control_api::examine::finding::Finding;
-use crate::control_api::examine::{catalog, join, of_configuration};
+use crate::control_api::examine::{catalog, join, of_configuration, setup_advice};
 
 pub(crate) async fn problems(api: &ConsulApi, request: &Request) -> Response {
     let (control, caller) = (&api.control, &request.caller);
@@ -19,7 +19,9 @@ pub(crate) async fn problems(api: &ConsulApi, request: &Request) -> Response {
     let findings = store.into_iter().chain(join::finding(control)).chain(catalog);
     let may_run_doctor = !caller.is_enforced() || caller.may(Level::Read, Resource::Agent, api.name());
     let findings: Vec<Finding> = if may_run_doctor {
-        findings.chain(api.operator.iter().flat_map(of_configuration)).collect()
+        let mut all = Vec::from_iter(findings.chain(api.operator.iter().flat_map(of_configuration)));
+        setup_advice::apply(control, &mut all);
+        all
     } else {
         // The other findings are left out, because they show weak spots, such as agents that still accept a revoked token.
         findings.filter_map(|finding| finding.without_details(caller)).collect()

@@ -1,5 +1,7 @@
 //! The finding of an agent that cannot join its cluster. No other member can report it, because none knows of the agent.
 
+use std::time::Duration;
+
 use tidings_agent_catalog::join_state::{Attempt, JoinMethod};
 use tidings_agent_member::control::Control;
 use tidings_core::JoinFailure;
@@ -8,12 +10,14 @@ use super::finding::{Finding, abridged};
 
 /// Consul's default ports for gossip in a datacenter and for its servers' RPC.
 const CONSUL_PORTS: [&str; 2] = [":8301", ":8300"];
+/// Twice the time that clients with the default `retry_interval` need to find a restored server.
+const CLIENTS_TIME: Duration = Duration::from_secs(30);
 
 pub(crate) fn finding(control: &Control) -> Option<Finding> {
     let node = control.node();
     let attempts = control.join_state().unsuccessful(&node.view());
     if attempts.is_empty() {
-        return None;
+        return after_restore(control);
     }
     if attempts.iter().all(|(method, _)| *method == JoinMethod::Any) {
         let seen = "This agent has not joined a cluster, and knows no other agent's address.";
@@ -34,6 +38,23 @@ pub(crate) fn finding(control: &Control) -> Option<Finding> {
         advice += " If the members listed in the snapshot are permanently gone, remove them with `tidings force-leave`.";
     }
     Some(Finding::new("join", vec![node.config().name.clone()], seen, advice))
+}
+
+/// A server that is its own only seed looks like a healthy cluster until its clients find it.
+fn after_restore(control: &Control) -> Option<Finding> {
+    let node = control.node();
+    control.join_state().time_alone_since_restore(&node.view()).filter(|time| *time < CLIENTS_TIME)?;
+    let seen = "This agent has just started on a restored store, and no other member has found it yet.";
+    let advice = "Wait until `tidings members` lists the other hosts, which need this server's address. If the cluster \
+                  has no other hosts, this finding ends 30 seconds after the start.";
+    Some(Finding::new("join", vec![node.config().name.clone()], seen, advice))
+}
+
+pub(super) fn unchecked(control: &Control) -> Option<String> {
+    let time_alone = control.join_state().time_alone_since_restore(&control.node().view())?;
+    (time_alone >= CLIENTS_TIME).then(|| {
+        "the other hosts of the restored cluster, if it has any (none has joined this agent)".to_owned()
+    })
 }
 
 fn describe(method: JoinMethod, attempt: &Attempt) -> String {

@@ -9,6 +9,7 @@ use tidings_agent_member::dns_status::recursor_health::RecursorHealth;
 use tidings_agent_member::handlers::Handlers;
 use tidings_agent_member::handlers::watch::WatchStatuses;
 use tidings_agent_member::persist::DiskStatus;
+use tidings_agent_runtime::env;
 use tidings_agent_runtime::log::LogFileProblem;
 use tidings_agent_runtime::util::mutex::lock;
 use tidings_agent_store::service::StoreService;
@@ -71,6 +72,20 @@ impl LocalState {
         self.certificates.get()?.problem()
     }
 
+    /// Any HTTPS client sees these dates, so other members may too.
+    pub(super) fn certificate_finding(&self, own_name: &str) -> Option<Finding> {
+        let (members, expiry) = (vec![own_name.to_owned()], self.certificates.get()?.validity()?.expiry());
+        if let Some(problem) = self.certificate_problem() {
+            let advice = "Renew the certificate and run `tidings reload`, or correct this host's clock.";
+            return Some(Finding::new("certificate", members, format!("{problem}."), advice));
+        }
+        (env::now() >= expiry.renew_by).then(|| {
+            let seen = format!("The HTTPS certificate is valid only until {}.", expiry.at);
+            let advice = "Renew the certificate in `http_cert_file`, and run `tidings reload`.";
+            Finding::new("certificate-expiry", members, seen, advice)
+        })
+    }
+
     pub(crate) fn reload_warnings(&self, gate: &Gate) -> Vec<String> {
         let mut warnings = lock(&self.unapplied).warnings(self);
         warnings.extend(self.service_token_problem());
@@ -118,11 +133,6 @@ impl LocalState {
                 self.disk_problem(),
                 "Free some space, or repair the disk. The agent retries by itself. Restart it only after this finding \
                  has cleared, or it may lose registrations.",
-            ),
-            (
-                "certificate",
-                self.certificate_problem(),
-                "Renew the certificate and run `tidings reload`, or correct this host's clock.",
             ),
             (
                 "reload-failed",

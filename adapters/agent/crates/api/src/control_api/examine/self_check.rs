@@ -34,7 +34,7 @@ async fn run(operator: &Operator) -> SelfCheck {
         check.findings.extend(access::own_findings(control, local));
     }
     check.findings.extend(store_tls::findings(control).into_iter().filter(|it| it.members.contains(name)));
-    check.findings.extend(store::of_backups(control));
+    check.findings.extend(store::of_backups(control).into_iter().chain(local.certificate_finding(name)));
     // Any member can ask, and these texts can quote configuration files, commands and KV keys.
     let seen = "This agent reports a local problem. Run `tidings doctor` on its host for the details.";
     check.findings.extend(local.findings(name).map(|it| Finding { seen: seen.to_owned(), ..it }));

@@ -7,10 +7,10 @@ use tidings_agent_member::control::Control;
 use tidings_agent_runtime::version;
 use tidings_agent_store::{ETCD_ADVICE, StoreBackend, announce};
 use tidings_core::registry::ETCD_PROPERTY;
-use tidings_core::registry::record::{Key, Kind};
 use tidings_core::{Member, Status, View};
 
 use super::finding::Finding;
+use super::node_ids::node_info;
 
 fn alive(view: &View) -> impl Iterator<Item = &str> {
     view.iter().filter(|member| member.status() == Status::Alive).map(Member::name)
@@ -27,10 +27,7 @@ pub(super) fn datacenter(control: &Control) -> Option<Finding> {
     let (view, registry) = (control.node().view(), control.node().registry());
     let mut hosts = BTreeMap::<&str, Vec<&str>>::new();
     for name in alive(&view) {
-        let key = Key { owner: name.into(), node: name.into(), kind: Kind::Node, id: "".into() };
-        if let Some(info) =
-            registry.get(&key).and_then(|record| record.node()).filter(|it| !it.datacenter.is_empty())
-        {
+        if let Some(info) = node_info(&registry, name).filter(|it| !it.datacenter.is_empty()) {
             hosts.entry(&info.datacenter).or_default().push(name);
         }
     }
