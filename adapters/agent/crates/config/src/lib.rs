@@ -41,7 +41,7 @@ pub use self::dns::{DnsConfig, ServiceTtl, Soa, Truncation};
 pub use self::error::ConfigError;
 pub use self::error::RejectedSource;
 pub use self::input::file::parse_as;
-pub use self::input::flags::watched::WatchedFiles;
+pub use self::input::flags::watched::{LoadedFiles, WatchedFiles};
 pub use self::input::flags::{FlagError, Flags};
 pub use self::input::flags::{Invocation, RejectedFlags};
 pub use self::input::hcl;

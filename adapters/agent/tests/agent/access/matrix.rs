@@ -158,6 +158,7 @@ remove | {} | operator:write | 500
 remove-handler | {} | agent:write | 500
 remove-key | {"key":"?"} | keyring:write | 500
 respond | {"id":"1-1"} | event:write | 500
+self-check | {} | agent:read | 200
 stats | {} | agent:read | 200
 store-status | {} | operator:read | 200
 sync-routers | {} | agent:write | 200

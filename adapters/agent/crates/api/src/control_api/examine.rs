@@ -1,6 +1,7 @@
 //! `examine`: diagnoses the cluster from the observations of all members (`adapters/agent/docs/doctor.md`).
 
 mod access;
+pub mod bundles;
 pub(crate) mod catalog;
 pub mod consul;
 pub mod divergence;
@@ -69,6 +70,7 @@ pub(crate) async fn run(operator: Operator, _request: Request) -> Result<DoctorR
             answer.findings.splice(..0, store.into_iter().chain(join::finding(control)));
             answer.doubt_outage_if_cut_off();
             answer.findings.extend(catalog::findings(control, &evidence.witnesses).await);
+            answer.findings.extend(bundles::finding(control));
             answer.findings.extend(zones::finding(&operator));
             answer.findings.extend(names::findings(&operator));
             answer.findings.extend(node_ids::findings(control));

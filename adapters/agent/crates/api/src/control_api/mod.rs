@@ -10,6 +10,7 @@ pub(crate) mod authorize;
 pub mod datacenters;
 pub mod examine;
 pub mod handlers;
+pub mod host_status;
 pub(crate) mod keys;
 pub(crate) mod members;
 mod operator;
@@ -122,6 +123,7 @@ const OPERATIONS: &[Operation] = &[
     operation!(POST "remove-handler", Write(Agent), handlers::remove),
     operation!(POST "remove-key", Write(Keyring), keys::remove),
     operation!(POST "respond", InHandler, serf::respond),
+    operation!(GET "self-check", Read(Agent), host_status::run),
     operation!(GET "stats", Read(Agent), serf::stats),
     operation!(GET "store-status", Read(Resource::Operator), store_status::run),
     operation!(GET LINES "stream", InHandler, streams::stream),
@@ -142,7 +144,7 @@ pub(crate) fn scope_of(name: &str) -> Scope {
     match name {
         "datacenters" | "get-coordinate" | "list-microapps" | "list-routers" | "members"
         | "members-filtered" | "versions" => Scope::Discovery,
-        "examine" | "reload-status" | "stats" | "store-status" | "traffic" => Scope::Status,
+        "examine" | "reload-status" | "self-check" | "stats" | "store-status" | "traffic" => Scope::Status,
         "force-leave" | "remove" => Scope::Recovery,
         _ => Scope::Full,
     }

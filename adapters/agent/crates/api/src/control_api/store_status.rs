@@ -52,6 +52,13 @@ pub struct StoreStatus {
     pub leaving: Option<String>,
 }
 
+impl StoreStatus {
+    /// The number of replicas and spares that responded.
+    pub fn responding_servers(&self) -> usize {
+        self.replication.iter().flat_map(|it| &it.replicas).filter(|it| it.role.is_some()).count()
+    }
+}
+
 pub(super) async fn run(operator: Operator, _: Nothing) -> Result<StoreStatus, OperationError> {
     let control = &operator.control;
     let Examined { location: Location { state, id, replication }, report, finding } = examine(control).await;

@@ -4,9 +4,12 @@
 use std::fmt::Display;
 use std::time::Duration;
 
-use tidings_agent_config::{AgentConfig, Flags, ReloadableConfig, Settings, StoreConfig, WatchedFiles};
+use tidings_agent_config::{
+    AgentConfig, Flags, LoadedFiles, ReloadableConfig, Settings, StoreConfig, WatchedFiles,
+};
 use tidings_agent_runtime::log::{Console, Format, Level, Log};
 use tidings_agent_runtime::task;
+use tidings_agent_runtime::util::mutex::lock;
 
 use super::auto_reload::AutoReload;
 use super::signals::{self, AgentSignal, Signals};
@@ -77,6 +80,8 @@ impl MainLoop<'_> {
         if let Some(problem) = self.outputs.out.file_problem() {
             agent.local.log_file.get_or_init(|| problem.clone());
         }
+        let loaded = LoadedFiles::record(self.flags, &self.settings, agent.started).await;
+        *lock(&agent.local.loaded_files) = loaded;
         let end = self.wait(&agent, signals).await;
         agent.shutdown(end.left).await;
         end.status

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use tidings_agent_api::control_api::examine::local::Unapplied;
 use tidings_agent_api::control_api::revision;
 use tidings_agent_config::{
-    ConfigError, EncryptionConfig, Flags, RegistryConfig, ReloadableConfig, Settings, StoreConfig,
-    WatchedFiles, seed_host,
+    ConfigError, EncryptionConfig, Flags, LoadedFiles, RegistryConfig, ReloadableConfig, Settings,
+    StoreConfig, WatchedFiles, seed_host,
 };
 use tidings_agent_runtime::log::Console;
 use tidings_agent_runtime::util::mutex::lock;
@@ -45,6 +45,7 @@ impl MainLoop<'_> {
     ) -> Result<(), ReloadError> {
         self.outputs.out.headline("Reloading configuration...");
         auto_reload.before_reload().await;
+        let started = env::now();
         let result = self.apply_all_or_nothing(agent).await;
         // A signal has no response, so `doctor` has to tell.
         *lock(&agent.local.reload_error) = result.as_ref().err().map(ToString::to_string);
@@ -56,6 +57,8 @@ impl MainLoop<'_> {
             auto_reload.on_failure();
         })?;
         auto_reload.on_reload(WatchedFiles::new(self.flags, &settings));
+        let loaded = LoadedFiles::record(self.flags, &settings, started).await;
+        *lock(&agent.local.loaded_files) = loaded;
         let mut unapplied = Unapplied { needs_restart, ..Unapplied::default() };
         if live.encryption != self.live.encryption
             && !encrypt(agent, &self.live.encryption, &live.encryption, &mut unapplied).await

@@ -25,7 +25,7 @@ pub(super) fn own_findings(control: &Control, local: &LocalState) -> impl Iterat
         .flatten()
 }
 
-fn dns(control: &Control, local: &LocalState) -> Option<Finding> {
+pub(super) fn dns(control: &Control, local: &LocalState) -> Option<Finding> {
     let (seen, advice) = match local.dns.get()?()? {
         LookupFailure::Refused { has_clients: false } if !is_rejected(control, Credentials::DNS) => {
             return None;

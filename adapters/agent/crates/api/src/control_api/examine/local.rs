@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 
 use tidings_agent_access::Gate;
+use tidings_agent_config::LoadedFiles;
 use tidings_agent_member::dns_status::LookupProbe;
 use tidings_agent_member::dns_status::recursor_health::RecursorHealth;
 use tidings_agent_member::handlers::Handlers;
@@ -47,6 +48,8 @@ impl Unapplied {
 #[derive(Default)]
 pub struct LocalState {
     pub unapplied: Mutex<Unapplied>,
+    /// Set on a host from `setup`.
+    pub loaded_files: Mutex<Option<LoadedFiles>>,
     /// Why the last reload failed, if it did.
     pub reload_error: Mutex<Option<String>>,
     /// One message for each definition in a file whose token does not allow it.

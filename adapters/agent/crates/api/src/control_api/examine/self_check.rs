@@ -41,6 +41,15 @@ async fn run(operator: &Operator) -> SelfCheck {
     check
 }
 
+/// Whether the agent is still starting, and why its clients' requests fail.
+pub(crate) async fn try_requests(operator: &Operator) -> (bool, Vec<Finding>) {
+    let SelfCheck { is_starting, mut findings, .. } = read_store(operator).await;
+    if !is_starting {
+        findings.extend(access::dns(&operator.control, &operator.local));
+    }
+    (is_starting, findings)
+}
+
 pub(super) async fn read_store(Operator { control, local, .. }: &Operator) -> SelfCheck {
     let (config, store) = (control.node().config(), local.store.get().and_then(Weak::upgrade));
     let zone_key = local.dns.get().and_then(|_| lock(&local.zone_key).clone());
