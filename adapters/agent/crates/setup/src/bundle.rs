@@ -6,19 +6,21 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use tidings_agent_access::Hash;
+use tidings_agent_api::control_api::examine::bundles::Stamp;
 use tidings_agent_command::certificates::check_name;
 use tidings_agent_config::{decode_key, has_key_size};
 
 use crate::address::Address;
 use crate::document::{Document, DocumentError};
+use crate::history::{History, id_of};
 
 pub(crate) const CLIENT_BUNDLE: &str = "client.bundle";
 /// The CAs that the host trusts.
 pub(crate) const CA: &str = "ca.pem";
 /// One file holds both, so that an interruption cannot leave a certificate with the wrong key.
 pub(crate) const IDENTITY: &str = "cert-and-key.pem";
-/// The key of the node metadata in which an agent shows the generation that it runs.
-pub(crate) const GENERATION_META: &str = "tidings-generation";
+/// A server's certificate for HTTPS, which cannot last as long. Without it, [`IDENTITY`] serves HTTPS too.
+pub(crate) const HTTPS_IDENTITY: &str = "https-cert-and-key.pem";
 pub(crate) const SERVERS_MAX: usize = 16;
 /// Maximum number of retired gossip keys, and of retired CAs, that are remembered.
 pub(crate) const RETIRED_MAX: usize = 256;
@@ -42,8 +44,11 @@ pub(crate) struct Bundle {
     pub(crate) retired_gossip_keys: Vec<String>,
     pub(crate) operator_token_hash: String,
     pub(crate) prometheus_token_hash: String,
-    /// [`CA`] and [`IDENTITY`].
+    /// [`CA`] and [`IDENTITY`], and since format 2 [`HTTPS_IDENTITY`].
     pub(crate) files: BTreeMap<String, String>,
+    /// `None` in format 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) history: Option<History>,
 }
 
 /// The name becomes a label of the certificates' DNS names.
@@ -55,7 +60,11 @@ impl Document for Bundle {
     const KIND: &'static str = "Tidings bundle";
 
     fn validate(&self) -> Result<(), DocumentError> {
-        if let Some(path) = self.files.keys().find(|path| ![CA, IDENTITY].contains(&path.as_str())) {
+        let is_expected = |path: &str| match path {
+            HTTPS_IDENTITY => self.server.is_some() && self.has_history(),
+            _ => [CA, IDENTITY].contains(&path),
+        };
+        if let Some(path) = self.files.keys().find(|path| !is_expected(path)) {
             return Err(DocumentError::Path(path.clone()));
         }
         let fields = [
@@ -70,18 +79,33 @@ impl Document for Bundle {
             ("gossip_key", decode_key(&self.gossip_key).is_ok_and(|key| has_key_size(&key))),
             ("operator_token_hash", Hash::parse(&self.operator_token_hash).is_some()),
             ("prometheus_token_hash", Hash::parse(&self.prometheus_token_hash).is_some()),
-            ("files", self.files.len() == 2),
+            ("files", self.files.contains_key(CA) && self.files.contains_key(IDENTITY)),
+            ("history", self.history.iter().all(History::is_valid)),
         ];
-        fields
-            .iter()
-            .find(|(_, is_valid)| !is_valid)
-            .map_or(Ok(()), |(name, _)| Err(DocumentError::Field(name)))
+        DocumentError::check_fields(&fields)
+    }
+
+    fn has_history(&self) -> bool {
+        self.history.is_some()
     }
 }
 
 impl Bundle {
     pub(crate) fn file_name(&self) -> String {
         self.server.as_ref().map_or(CLIENT_BUNDLE.to_owned(), Address::bundle_name)
+    }
+
+    /// The history, which for format 1 consists of this bundle alone.
+    pub(crate) fn known_history(&self) -> History {
+        let alone = || History::starting_at(self.generation, vec![id_of(&self.checksum())]);
+        self.history.clone().unwrap_or_else(alone)
+    }
+
+    pub(crate) fn stamp(&self) -> Stamp {
+        match &self.history {
+            Some(history) => history.stamp(self.generation, self.server.is_some()),
+            None => Stamp { generation: self.generation, ..Stamp::default() },
+        }
     }
 }
 

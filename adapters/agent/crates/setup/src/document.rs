@@ -14,10 +14,11 @@ use tidings_agent_runtime::util::errors::reason;
 use tidings_agent_runtime::util::quote::Quoted;
 use tidings_agent_runtime::util::text;
 
+use crate::damage;
 use crate::files::digest;
 
-/// The version that is written. Any change to a document's fields needs a new one.
-const FORMAT: u64 = 1;
+/// The latest version. Any change to a document's fields needs a new one.
+const FORMAT: u64 = 2;
 const BYTES_MAX: u64 = 256 << 10;
 
 /// None of these quotes the content, which has secrets.
@@ -29,10 +30,16 @@ pub(crate) enum DocumentError {
     TooLarge { kind: &'static str },
     #[error("it is not a {0}")]
     Foreign(&'static str),
-    #[error("it has format version {0}, but this release supports only version {FORMAT}. Upgrade Tidings")]
+    #[error("it is not a {0}: {1}")]
+    ForeignBecause(&'static str, String),
+    #[error(
+        "it has format version {0}, but this release supports only versions 1 to {FORMAT}. Upgrade Tidings"
+    )]
     Format(u64),
     #[error("it is damaged or incomplete (line {0}). Use an intact copy")]
     Syntax(usize),
+    #[error("it is damaged (line {0}): {1}")]
+    SyntaxBecause(usize, String),
     #[error("its checksum does not match, so it is damaged or was edited. Use an intact copy")]
     Checksum,
     #[error("it contains the unexpected path {}", Quoted(.0))]
@@ -41,10 +48,25 @@ pub(crate) enum DocumentError {
     Field(&'static str),
 }
 
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Header {
+impl DocumentError {
+    /// Takes the names of fields, each with whether the field is valid.
+    pub(crate) fn check_fields(fields: &[(&'static str, bool)]) -> Result<(), DocumentError> {
+        fields
+            .iter()
+            .find(|(_, is_valid)| !is_valid)
+            .map_or(Ok(()), |(name, _)| Err(DocumentError::Field(name)))
+    }
+}
+
+#[derive(Deserialize)]
+struct Kind {
+    #[serde(default)]
     kind: String,
+}
+
+#[derive(Deserialize)]
+struct Format {
+    #[serde(default)]
     format: u64,
 }
 
@@ -60,17 +82,19 @@ struct Envelope<T> {
 pub(crate) trait Document: Serialize + DeserializeOwned {
     const KIND: &'static str;
 
-    fn validate(&self) -> Result<(), DocumentError> {
-        Ok(())
-    }
+    fn validate(&self) -> Result<(), DocumentError>;
+
+    /// All fields of format 2 come with a history. A document without one is written exactly as 0.6.0 wrote it.
+    fn has_history(&self) -> bool;
 
     fn checksum(&self) -> String {
         digest(&serde_json::to_string(self).expect("all keys are strings"))
     }
 
     fn render(&self) -> String {
+        let format = if self.has_history() { FORMAT } else { 1 };
         let envelope =
-            Envelope { kind: Self::KIND.to_owned(), format: FORMAT, sha256: self.checksum(), content: self };
+            Envelope { kind: Self::KIND.to_owned(), format, sha256: self.checksum(), content: self };
         serde_json::to_string_pretty(&envelope).expect("all keys are strings") + "\n"
     }
 
@@ -91,7 +115,10 @@ pub(crate) trait Document: Serialize + DeserializeOwned {
 }
 
 fn parse<T: DeserializeOwned>(text: &str) -> Result<T, DocumentError> {
-    serde_json::from_str(text).map_err(|error| DocumentError::Syntax(error.line()))
+    serde_json::from_str(text).map_err(|error| match damage::of_syntax(text, &error) {
+        Some(cause) => DocumentError::SyntaxBecause(error.line(), cause),
+        None => DocumentError::Syntax(error.line()),
+    })
 }
 
 /// Reads a document of this kind, in a supported format.
@@ -101,10 +128,19 @@ fn read_text(source: &mut dyn Read, kind: &'static str) -> Result<String, Docume
         return Err(DocumentError::TooLarge { kind });
     }
     let text = text::decode_lossy(&bytes);
-    let text = text::trimmed(&text);
-    match if text.starts_with('{') { parse(text)? } else { Header::default() } {
-        header if header.kind != kind => Err(DocumentError::Foreign(kind)),
-        Header { format: FORMAT, .. } => Ok(text.to_owned()),
-        Header { format, .. } => Err(DocumentError::Format(format)),
+    let text = damage::undo_python_notation(text::trimmed(&text));
+    let foreign = |cause: Option<String>| {
+        cause.map_or(DocumentError::Foreign(kind), |cause| DocumentError::ForeignBecause(kind, cause))
+    };
+    if !text.starts_with('{') {
+        return Err(foreign(damage::of_start(&text)));
+    }
+    let Kind { kind: found } = parse(&text)?;
+    if found != kind {
+        return Err(foreign(damage::of_kind(&found).map(str::to_owned)));
+    }
+    match parse(&text)? {
+        Format { format: 1..=FORMAT } => Ok(text.into_owned()),
+        Format { format } => Err(DocumentError::Format(format)),
     }
 }

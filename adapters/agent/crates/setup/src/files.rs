@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
+use nix::unistd::{Gid, Uid};
 use tidings_agent_access::sha256;
 use tidings_agent_command::terminal::Failure;
 use tidings_agent_runtime::files::{create_dir, parent, sync_directory};
@@ -40,33 +41,51 @@ impl Access {
         file.set_permissions(Permissions::from_mode(self.mode))
     }
 
+    fn of_directory(self) -> Access {
+        Access { mode: self.mode | (self.mode & 0o444) >> 2, ..self }
+    }
+
+    fn matches(self, found: &fs::Metadata) -> bool {
+        found.mode() & 0o7777 == self.mode
+            && self.owner.is_none_or(|owner| owner == (found.uid(), found.gid()))
+    }
+
+    /// Whether [`Access::make_dir`] would change nothing.
+    pub(crate) fn has_dir(self, path: &Path) -> bool {
+        path.metadata().is_ok_and(|found| found.is_dir() && self.of_directory().matches(&found))
+    }
+
     /// Creates a directory for such files, or corrects its owner and mode.
     pub(crate) fn make_dir(self, path: &Path) -> Result<(), Failure> {
-        let searchable = Access { mode: self.mode | (self.mode & 0o444) >> 2, ..self };
+        // Another user must get through new parents, whatever root's umask is.
+        if self.owner.is_some() && !parent(path).exists() {
+            let creator = (Uid::effective().as_raw(), Gid::effective().as_raw());
+            Access { owner: Some(creator), mode: 0o644 }.make_dir(parent(path))?;
+        }
         let make = || {
             create_dir(parent(path))?;
             DirBuilder::new().recursive(true).mode(0o700).create(path)?;
-            searchable.apply(&File::open(path)?)
+            self.of_directory().apply(&File::open(path)?)
         };
         make().map_err(failed("mkdir", path))?;
         sync_directory(path);
         Ok(())
     }
 
-    /// Replaces a file atomically, and returns whether it has changed. This never follows a link, because root also writes
-    /// to a directory that the agent's user controls.
-    pub(crate) fn write(self, path: &Path, text: &str) -> Result<bool, Failure> {
-        let is_same = |old: fs::Metadata| {
-            old.is_file()
-                && (old.mode() & 0o7777, old.len()) == (self.mode, text.len() as u64)
-                && self.owner.is_none_or(|owner| owner == (old.uid(), old.gid()))
-                && fs::read(path).is_ok_and(|bytes| bytes == text.as_bytes())
-        };
+    /// Whether [`Access::write`] would change nothing.
+    pub(crate) fn has_file(self, path: &Path, text: &str) -> bool {
+        path.symlink_metadata().is_ok_and(|found| found.is_file() && self.matches(&found))
+            && has_text(path, text)
+    }
+
+    /// Replaces a file atomically, unless it is right already. This never follows a link, because root also writes to a
+    /// directory that the agent's user controls.
+    pub(crate) fn write(self, path: &Path, text: &str) -> Result<(), Failure> {
         let temporary = temporary(path);
         // An interrupted run may have left it behind.
         let _ = fs::remove_file(&temporary);
-        if path.symlink_metadata().is_ok_and(is_same) {
-            return Ok(false);
+        if self.has_file(path, text) {
+            return Ok(());
         }
         let replace = || {
             let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temporary)?;
@@ -77,8 +96,13 @@ impl Access {
         };
         replace().inspect_err(|_| _ = fs::remove_file(&temporary)).map_err(failed("write", path))?;
         sync_directory(path);
-        Ok(true)
+        Ok(())
     }
+}
+
+pub(crate) fn has_text(path: &Path, text: &str) -> bool {
+    path.metadata().is_ok_and(|found| found.len() == text.len() as u64)
+        && fs::read(path).is_ok_and(|bytes| bytes == text.as_bytes())
 }
 
 /// Hidden, so that the agent does not warn about it.

@@ -2,15 +2,17 @@
 //! (`adapters/agent/docs/bundles.md`).
 //!
 //! `init` keeps a cluster's secrets in one file, and derives a bundle for each kind of host from it. `setup` turns a
-//! bundle into ordinary configuration files. The agent knows nothing of either.
+//! bundle into ordinary configuration files. The agent knows only the node metadata that `setup` writes.
 //!
 //! This crate is internal to the `tidings` agent, and has no stable API.
 #![forbid(unsafe_code)]
 
 mod address;
 mod bundle;
+mod damage;
 mod document;
 mod files;
+mod history;
 pub mod init;
 pub mod setup;
 

@@ -1,7 +1,7 @@
 //! `init` without a running cluster.
 
 use super::Desk;
-use crate::support::needs;
+use crate::support::{needs, own_ip};
 
 #[test]
 fn each_secret_is_only_in_the_files_that_need_it() {
@@ -17,6 +17,7 @@ fn each_secret_is_only_in_the_files_that_need_it() {
         ("/operator_token", "cluster.json operator.token"),
         ("/prometheus_token", "cluster.json tidings-token"),
         ("/servers/a.test/key", "a.test.bundle cluster.json"),
+        ("/https/a.test/key", "a.test.bundle cluster.json"),
         ("/client/key", "client.bundle cluster.json"),
         ("/gossip_key", "a.test.bundle b.test.bundle client.bundle cluster.json fd00__1.bundle"),
     ] {
@@ -43,6 +44,12 @@ fn invalid_requests_change_nothing() {
         ("-servers=a c", "already has a cluster"),
         ("-servers=a -renew c", "cannot be combined"),
         ("-renew -datacenter=b c", "requires -servers"),
+        ("-renew -cert-days=0 c", "cert-days"),
+        ("-servers=a -ca-days=3654 new", "ca-days"),
+        ("-offline -renew-https -cert-days=30 c", "requires -servers or -renew"),
+        ("-offline -renew -ca-days=30 c", "requires -servers or -replace-ca=install"),
+        ("-update -offline -require-installed c", "cannot be combined with -offline"),
+        ("-offline -recover-from=full/notes c", "requires -offline and -keyring-file"),
         ("-renew full", "has no cluster.json"),
         ("-renew c", "pass -offline"),
         ("-offline -replace-ca=remove c", "out of order"),
@@ -79,4 +86,19 @@ fn an_update_restores_missing_files_and_keeps_edited_ones() {
         .succeeds()
         .stdout;
     assert!(desk.files("c") == before && printed.contains("operator.env was edited"), "{printed}");
+}
+
+#[test]
+fn the_printed_commands_work_for_a_directory_that_looks_like_a_flag() {
+    needs!(MANY_IPS);
+    let desk = Desk::new();
+    let script = format!(
+        "tidings init -servers={} -- -dash; tidings init -offline -replace-ca=install -- -dash",
+        own_ip()
+    );
+    let printed = desk.script(&script).succeeds().stdout;
+    let command = |start: &str| &printed[printed.rfind(start).unwrap()..].lines().next().unwrap()[..];
+    desk.script(command("tidings setup")).succeeds();
+    desk.script(&command("tidings init").replace("init", "init -offline")).succeeds();
+    desk.script(&command("source").replace("source", ".")).succeeds();
 }

@@ -3,26 +3,11 @@
 use std::fs;
 use std::net::TcpListener;
 
-use tidings_agent_access::sha256;
-use tidings_agent_runtime::util::text::hex;
-
 use super::Desk;
 use crate::support::needs;
 
 const SETUP: &str = "tidings setup -dir=h server";
 const PERMISSION: &str = "h/data/allow-new-store";
-
-/// Writes a changed copy of the server's bundle to `edited`, with a correct checksum.
-fn edit(desk: &Desk, old: &str, new: &str) {
-    let compact: String =
-        desk.read("server").lines().map(|line| line.trim().replacen("\": ", "\":", 1)).collect();
-    let content = compact.split_once("\"content\":").unwrap().1.strip_suffix('}').unwrap().replace(old, new);
-    let sum = hex(sha256(&[content.as_bytes()]));
-    desk.0.write(
-        "edited",
-        &format!(r#"{{"kind":"Tidings bundle","format":1,"sha256":"{sum}","content":{content}}}"#),
-    );
-}
 
 #[test]
 fn an_invalid_bundle_leaves_nothing_behind() {
@@ -35,7 +20,7 @@ fn an_invalid_bundle_leaves_nothing_behind() {
         (bundle[..bundle.len() / 2].to_owned(), "damaged or incomplete"),
         (bundle.repeat(2), "damaged or incomplete"),
         (bundle.replace("dc1", "dc2"), "checksum does not match"),
-        (bundle.replace("\"format\": 1", "\"format\": 2"), "Upgrade Tidings"),
+        (bundle.replace("\"format\": 2", "\"format\": 3"), "Upgrade Tidings"),
         (bundle.clone() + &" ".repeat(256 << 10), "larger than 256 KiB"),
     ] {
         desk.0.write("bad", &text);
@@ -43,12 +28,13 @@ fn an_invalid_bundle_leaves_nothing_behind() {
     }
     for (old, new, message) in [
         ("ca.pem", "../../ca.pem", "unexpected path"),
+        ("\"ids\":[", r#""ids":["\" }\nui = false","#, "'history' is invalid"),
         ("v1:", r#"\" }"#, "'operator_token_hash' is invalid"),
         ("\"voters\"", "\"event_handlers\":[],\"voters\"", "damaged"),
         ("\"dc1\"", "\"dc2\"", "server.dc2.consul"),
         ("PRIVATE KEY", "NOTHING", "no private key"),
     ] {
-        edit(&desk, old, new);
+        desk.edit("server", old, new);
         desk.rejects("setup -dir=h edited", message);
     }
 }
@@ -94,10 +80,42 @@ fn the_operators_settings_are_kept_and_cause_no_warning() {
         .succeeds()
         .stdout;
     assert!(!printed.contains("Warning") && desk.read("h/config/mine.hcl") == own, "{printed}");
-    desk.0.write("h/config/open.hcl", "access { default_policy = \"allow\" }");
-    desk.script(SETUP).succeeds().stdout_has("turns off a protection");
     desk.script("echo 'ui = true' >> h/config/00-cluster.hcl").succeeds();
     desk.rejects("setup -dir=h server", "was edited");
+}
+
+#[test]
+fn files_that_turn_off_a_protection_cause_a_warning() {
+    needs!(MANY_IPS);
+    let (desk, _) = Desk::with_cluster();
+    let token = |name: &str, rules: &str| {
+        format!("access {{\n policy \"p\" {{ {rules} }}\n token \"{name}\" {{ policies = [\"p\"] }}\n}}")
+    };
+    let operator = format!("default_token = {:?}", desk.read("c/operator.token").trim());
+    for (text, warning) in [
+        (r#"access { default_policy = "allow" }"#, Some("open.hcl sets 'access.default_policy'")),
+        ("access { enforce = false }", Some("'access.enforce'")),
+        (
+            "encrypt_verify_outgoing = false\nencrypt_verify_incoming = false",
+            Some("'encrypt_verify_outgoing'"),
+        ),
+        (r#"rpc_socket_mode = "0666""#, Some("'rpc_socket_mode'")),
+        ("enable_script_checks = true", Some("'enable_script_checks'")),
+        (r#"access { token "anonymous" { policies = ["global-management"] } }"#, Some("keyring:write")),
+        (
+            &token("anonymous", r#"service "web" { policy = "write" }"#),
+            Some("without a token have service:write"),
+        ),
+        (&operator, Some("'default_token'")),
+        (&token("anonymous", r#"service "web" { policy = "read" }"#), None),
+        ("rpc_socket_mode = \"0660\"\nenable_local_script_checks = true", None),
+    ] {
+        desk.0.write("h/config/open.hcl", text);
+        // The agent itself rejects some combinations, and the warning comes first.
+        let printed = desk.script(SETUP).run().stdout;
+        let found = printed.lines().filter(|it| it.contains("turns off a protection")).collect::<String>();
+        assert!(warning.map_or(found.is_empty(), |it| found.contains(it)), "{text}: {printed}");
+    }
 }
 
 #[test]
@@ -123,7 +141,7 @@ fn a_second_run_completes_one_that_stopped_at_any_file() {
 fn only_a_fresh_first_bundle_on_a_new_server_allows_a_store() {
     needs!(MANY_IPS);
     let (desk, _) = Desk::with_cluster();
-    edit(&desk, &desk.content("server")["creates_store_until"].to_string(), "1000");
+    desk.edit("server", &desk.content("server")["creates_store_until"].to_string(), "1000");
     for (script, is_allowed) in [
         (SETUP.to_owned(), true),
         (format!("{SETUP}; rm {PERMISSION}; {SETUP}"), false),
@@ -156,7 +174,8 @@ fn a_retired_gossip_key_never_returns() {
     desk.0.write("h/data/keyring", &format!("[{new}, {old}]"));
     desk.script(SETUP).succeeds().stdout_has("still accepts a retired gossip key");
     desk.0.write("h/data/keyring", &format!("[{old}, {new}]"));
-    desk.script(&format!("{SETUP}; cmp new h/data/keyring")).succeeds();
+    desk.script(&format!("{SETUP}; ! cmp new h/data/keyring")).succeeds().stdout_has("lists it as retired");
+    desk.script(&format!("tidings init -renew -offline c; {SETUP}; cmp new h/data/keyring")).succeeds();
     desk.rejects("init -offline -keyring-file=old c", "has retired");
     desk.script("rm off/data/keyring; for _ in 2 3 4; do tidings init -renew -offline copy; done").succeeds();
     desk.rejects("setup -dir=off copy/client.bundle", "has retired");

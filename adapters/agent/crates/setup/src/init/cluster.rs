@@ -1,26 +1,23 @@
 //! A cluster's secrets and servers, and the changes to them. This is a stored format.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::net::Ipv4Addr;
+use std::collections::BTreeMap;
 
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 use tidings_agent_access::Proof;
-use tidings_agent_command::certificates::{Issued, NewCa, NewCertificate};
+use tidings_agent_command::certificates::Issued;
 use tidings_agent_command::terminal::{Context as _, Failure};
 use tidings_agent_config::generate_key;
-use tidings_agent_runtime::env;
 use tidings_agent_runtime::util::{unix_time, uuid};
-use tidings_agent_web::tls::Validity;
 
+use super::certificates::{HTTPS_DAYS_MAX, Lifetimes, issue, new_ca};
 use crate::address::Address;
-use crate::bundle::{Bundle, CA, IDENTITY, RETIRED_MAX, SERVERS_MAX};
+use crate::bundle::{Bundle, CA, HTTPS_IDENTITY, IDENTITY, RETIRED_MAX, SERVERS_MAX};
 use crate::document::{Document, DocumentError};
 use crate::error;
 use crate::files::digest;
+use crate::history::{History, IDS_MAX, id_of};
 
-const CA_DAYS: u32 = 1825;
-pub(super) const CERTIFICATE_DAYS: u32 = 365;
 /// Seconds for which the first bundles can create a store. Automation may install them again on blank hosts, long after
 /// the cluster has stored data.
 const CREATION_TIME: u64 = 24 * 3600;
@@ -42,7 +39,7 @@ pub(super) struct Replacement {
     /// The generation that all hosts need before the next stage.
     pub(super) generation: u32,
     /// Trusted, but signs nothing: first the new CA, and then the old one.
-    other_ca: Issued,
+    pub(super) other_ca: Issued,
 }
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,21 +52,44 @@ pub(super) struct Cluster {
     datacenter: String,
     pub(super) voters: u8,
     pub(super) gossip_key: String,
-    retired_gossip_keys: Vec<String>,
+    pub(super) retired_gossip_keys: Vec<String>,
     pub(super) operator_token: String,
     pub(super) prometheus_token: String,
     pub(super) ca: Issued,
     pub(super) replacement: Option<Replacement>,
     /// Their certificates are kept, so that the same generation always has the same bundles.
     pub(super) servers: BTreeMap<Address, Issued>,
-    client: Issued,
+    pub(super) client: Issued,
+    /// The remaining fields are absent in format 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) history: Option<History>,
+    /// The servers' certificates for HTTPS.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) https: BTreeMap<Address, Issued>,
+    /// How many of the latest generations have changed nothing else. The client bundle stays at the one before them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    https_generations: Option<u32>,
+    #[serde(default, skip_serializing_if = "Lifetimes::is_default")]
+    pub(super) lifetimes: Lifetimes,
 }
 
 impl Document for Cluster {
     const KIND: &'static str = "Tidings cluster file";
 
     fn validate(&self) -> Result<(), DocumentError> {
+        let fits =
+            |count| count < self.generation && self.history.iter().any(|it| it.before(count).is_some());
+        DocumentError::check_fields(&[
+            ("history", self.history.iter().all(History::is_valid)),
+            ("https", self.https.is_empty() || self.has_history()),
+            ("https_generations", self.https_generations.is_none_or(fits)),
+            ("lifetimes", self.lifetimes.is_valid()),
+        ])?;
         self.bundle(None, &self.client).validate()
+    }
+
+    fn has_history(&self) -> bool {
+        self.history.is_some()
     }
 }
 
@@ -77,62 +97,28 @@ fn random_id() -> Result<String, Failure> {
     uuid::random().context("Error reading random data")
 }
 
-fn new_ca() -> Result<Issued, Failure> {
-    NewCa { common_name: None, days: CA_DAYS, permitted: Vec::new(), uri: None }
-        .create()
-        .context("Error creating the CA")
-}
-
-/// Whole days until a certificate expires.
-pub(super) fn days_left(issued: &Issued) -> i64 {
-    let validity = issued.chain().ok().and_then(|chain| Validity::of(&chain));
-    validity.map_or(0, |it| (it.not_after - env::now()).num_days())
-}
-
-/// All clients share their certificate, so it has no address, and cannot authenticate a server of any kind.
-fn issue(ca: &Issued, datacenter: &str, server: Option<&Address>) -> Result<Issued, Failure> {
-    if days_left(ca) < 1 {
-        return Err(error(
-            "the CA has expired, or is about to. Replace it, starting with -replace-ca=install",
-        ));
-    }
-    let name = format!("{}.{datacenter}.consul", server.map_or("client", |_| "server"));
-    let mut new = NewCertificate {
-        name,
-        more_names: Vec::new(),
-        addresses: Vec::new(),
-        days: CERTIFICATE_DAYS,
-        is_for_agent: server.is_some(),
-    };
-    if let Some(server) = server {
-        for address in BTreeSet::from([
-            server.clone(),
-            Address::Name("localhost".to_owned()),
-            Address::Ip(Ipv4Addr::LOCALHOST.into()),
-        ]) {
-            match address {
-                Address::Ip(ip) => new.addresses.push(ip),
-                Address::Name(name) => new.more_names.push(name),
-            }
-        }
-    }
-    new.sign_with(ca).context("Error creating a certificate")
+fn generation_id() -> Result<String, Failure> {
+    Ok(id_of(&digest(&random_id()?)))
 }
 
 impl Cluster {
-    pub(super) fn new(datacenter: String, servers: &[Address]) -> Result<Cluster, Failure> {
+    pub(super) fn new(
+        datacenter: String,
+        servers: &[Address],
+        lifetimes: Lifetimes,
+    ) -> Result<Cluster, Failure> {
         if ![1, 3, 5].contains(&servers.len()) {
             return Err(error(format_args!(
                 "-servers lists {} servers, but a cluster starts with one, three or five. Three tolerate one failure, and five tolerate two",
                 servers.len()
             )));
         }
-        let ca = new_ca()?;
+        let ca = new_ca(lifetimes)?;
         let mut cluster = Cluster {
             id: random_id()?,
             generation: 1,
             created: unix_time::now().as_secs(),
-            client: issue(&ca, &datacenter, None)?,
+            client: issue(&ca, &datacenter, None, lifetimes.certificate_days)?,
             datacenter,
             voters: 1,
             gossip_key: generate_key().map_err(Failure::Line)?,
@@ -142,6 +128,10 @@ impl Cluster {
             ca,
             replacement: None,
             servers: BTreeMap::new(),
+            history: Some(History::starting_at(1, vec![generation_id()?])),
+            https: BTreeMap::new(),
+            https_generations: None,
+            lifetimes,
         };
         cluster.change_servers(servers, &[])?;
         Ok(cluster)
@@ -168,8 +158,9 @@ impl Cluster {
                     "either all servers or none must have loopback addresses, because other hosts cannot reach those",
                 ));
             }
-            self.servers.insert(server.clone(), issue(&self.ca, &self.datacenter, Some(server))?);
+            self.issue_for(server)?;
         }
+        self.https.retain(|server, _| self.servers.contains_key(server));
         // An even number is a step in a replacement. Removals never take a replicated store down to one copy.
         self.voters = match self.servers.len() {
             ..3 => self.voters.min(3),
@@ -180,12 +171,30 @@ impl Cluster {
         Ok(())
     }
 
-    pub(super) fn renew(&mut self) -> Result<(), Failure> {
-        self.client = issue(&self.ca, &self.datacenter, None)?;
-        for (server, certificate) in &mut self.servers {
-            *certificate = issue(&self.ca, &self.datacenter, Some(server))?;
-        }
+    /// Lists a server, with new certificates.
+    pub(super) fn issue_for(&mut self, server: &Address) -> Result<(), Failure> {
+        let days = self.lifetimes.certificate_days;
+        self.servers.insert(server.clone(), issue(&self.ca, &self.datacenter, Some(server), days)?);
+        self.issue_for_https(server)
+    }
+
+    fn issue_for_https(&mut self, server: &Address) -> Result<(), Failure> {
+        let days = self.lifetimes.certificate_days.min(HTTPS_DAYS_MAX);
+        self.https.insert(server.clone(), issue(&self.ca, &self.datacenter, Some(server), days)?);
         Ok(())
+    }
+
+    pub(super) fn addresses(&self) -> Vec<Address> {
+        self.servers.keys().cloned().collect()
+    }
+
+    pub(super) fn renew(&mut self) -> Result<(), Failure> {
+        self.client = issue(&self.ca, &self.datacenter, None, self.lifetimes.certificate_days)?;
+        self.addresses().iter().try_for_each(|server| self.issue_for(server))
+    }
+
+    pub(super) fn renew_https(&mut self) -> Result<(), Failure> {
+        self.addresses().iter().try_for_each(|server| self.issue_for_https(server))
     }
 
     pub(super) fn replace_tokens(&mut self) -> Result<(), Failure> {
@@ -197,13 +206,45 @@ impl Cluster {
         self.generation.checked_add(1).ok_or_else(|| error("the cluster has reached its last generation"))
     }
 
+    /// The history, which for format 1 consists of the current bundles alone.
+    pub(super) fn known_history(&self) -> History {
+        let ids = || self.bundles().map(|it| id_of(&it.checksum())).collect();
+        self.history.clone().unwrap_or_else(|| History::starting_at(self.generation, ids()))
+    }
+
+    /// Makes this changed copy of `old` the next generation.
+    pub(super) fn advance(&mut self, old: &Cluster) -> Result<(), Failure> {
+        let count = old.https_generations.unwrap_or(0) + 1;
+        // The client bundle needs enough of the history for clients that lag.
+        let spares_clients = old.has_history()
+            && (count as usize) < IDS_MAX / 2
+            && Cluster { https: old.https.clone(), ..self.clone() } == *old;
+        self.https_generations = spares_clients.then_some(count);
+        self.generation = self.next_generation()?;
+        let mut history = self.history.take().unwrap_or_else(|| old.known_history());
+        history.push(generation_id()?, self.operator_token != old.operator_token || self.has_removed_ca(old));
+        if old.servers.keys().any(|it| !self.servers.contains_key(it)) {
+            history.servers_since = self.generation;
+        }
+        self.history = Some(history);
+        Ok(())
+    }
+
+    pub(super) fn client_generation(&self) -> u32 {
+        self.generation - self.https_generations.unwrap_or(0)
+    }
+
+    pub(super) fn has_removed_ca(&self, old: &Cluster) -> bool {
+        !old.trusted_cas().all(|ca| self.trusted_cas().any(|it| it == ca))
+    }
+
     /// Repeating the current stage changes nothing.
     pub(super) fn replace_ca(&mut self, stage: Stage) -> Result<(), Failure> {
         let generation = self.next_generation()?;
         match (stage, &mut self.replacement) {
             (_, Some(current)) if current.stage == stage => {}
             (Stage::Install, None) => {
-                self.replacement = Some(Replacement { stage, generation, other_ca: new_ca()? })
+                self.replacement = Some(Replacement { stage, generation, other_ca: new_ca(self.lifetimes)? })
             }
             (Stage::Use, Some(current)) => {
                 std::mem::swap(&mut self.ca, &mut current.other_ca);
@@ -252,12 +293,16 @@ impl Cluster {
         servers.chain([self.bundle(None, &self.client)])
     }
 
-    fn bundle(&self, server: Option<&Address>, Issued { certificate, key }: &Issued) -> Bundle {
+    fn bundle(&self, server: Option<&Address>, identity: &Issued) -> Bundle {
+        let pem = |Issued { certificate, key }: &Issued| format!("{certificate}{key}");
+        let https = server.and_then(|it| self.https.get(it)).map(|it| (HTTPS_IDENTITY, pem(it)));
+        let files = [(CA, self.ca_file()), (IDENTITY, pem(identity))].into_iter().chain(https);
+        let generation = if server.is_some() { self.generation } else { self.client_generation() };
         Bundle {
             cluster: self.id.clone(),
-            generation: self.generation,
+            generation,
             datacenter: self.datacenter.clone(),
-            servers: self.servers.keys().cloned().collect(),
+            servers: self.addresses(),
             voters: self.voters,
             server: server.cloned(),
             creates_store_until: (server.is_some() && self.generation == 1)
@@ -266,8 +311,8 @@ impl Cluster {
             retired_gossip_keys: self.retired_gossip_keys.clone(),
             operator_token_hash: Proof::of(&self.operator_token).hash().render(),
             prometheus_token_hash: Proof::of(&self.prometheus_token).hash().render(),
-            files: [(CA.to_owned(), self.ca_file()), (IDENTITY.to_owned(), format!("{certificate}{key}"))]
-                .into(),
+            files: files.map(|(name, text)| (name.to_owned(), text)).collect(),
+            history: self.history.as_ref().and_then(|it| it.before(self.generation - generation)),
         }
     }
 }

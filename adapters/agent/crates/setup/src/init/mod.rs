@@ -1,11 +1,14 @@
 //! `init`: creates a cluster's secrets and bundles, and changes them later.
 
+mod certificates;
 mod cluster;
+mod next_steps;
 mod outputs;
+mod recovery;
 mod running;
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::Parser;
 use tidings_agent_command::flags::Switch as _;
@@ -13,14 +16,15 @@ use tidings_agent_command::terminal::{Context as _, Failure, Terminal};
 use tidings_agent_config::{DEFAULT_DATACENTER, read_intact_keyring};
 use tidings_agent_runtime::files::create_dir;
 
-use self::cluster::{CERTIFICATE_DAYS, Cluster, Stage, days_left};
+use self::certificates::{DAYS_MAX, Lifetimes};
+use self::cluster::{Cluster, Stage};
 use self::outputs::CLUSTER_FILE;
 use self::running::Running;
 use crate::address::Address;
 use crate::bundle::is_datacenter;
 use crate::document::Document as _;
+use crate::error;
 use crate::files::{self, Access};
-use crate::{error, shell_word};
 
 #[derive(Debug, Parser)]
 #[command(
@@ -43,9 +47,18 @@ pub struct Flags {
     /// Remove servers from the bundles, separated by commas; repeatable
     #[arg(long, value_name = "HOSTS")]
     remove_server: Vec<String>,
-    /// Issue new certificates, which are valid for one year
+    /// Issue new certificates for all hosts
     #[arg(long, switch = false)]
     renew: bool,
+    /// Issue new HTTPS certificates, which only the servers need to install
+    #[arg(long, switch = false)]
+    renew_https: bool,
+    /// With -servers or -renew, the longest lifetime of the hosts' certificates from now on [default: 3653]
+    #[arg(long, value_name = "DAYS", value_parser = clap::value_parser!(u32).range(1..=i64::from(DAYS_MAX)))]
+    cert_days: Option<u32>,
+    /// With -servers or -replace-ca=install, the lifetime of CAs from now on [default: 3653]
+    #[arg(long, value_name = "DAYS", value_parser = clap::value_parser!(u32).range(2..=i64::from(DAYS_MAX)))]
+    ca_days: Option<u32>,
     /// Replace the CA in three stages: install, use and remove
     #[arg(long, value_name = "STAGE", hide_possible_values = true)]
     replace_ca: Option<Stage>,
@@ -55,38 +68,88 @@ pub struct Flags {
     /// Only update the gossip key, write any missing files again, and list the hosts with an older bundle
     #[arg(long, switch = false)]
     update: bool,
+    /// With -update, exit with status 1 while a host lacks its current bundle
+    #[arg(long, switch = false)]
+    require_installed: bool,
     /// Do not ask the servers for the gossip key, or check which bundles the hosts have
     #[arg(long, switch = false)]
     offline: bool,
     /// With -offline, take the gossip key from this copy of a host's keyring
     #[arg(long, value_name = "FILE")]
     keyring_file: Option<PathBuf>,
+    /// With -offline and -keyring-file, continue an older copy of the directory from this copy of a server's installed.json.
+    /// This replaces the tokens and all certificates
+    #[arg(long, value_name = "FILE")]
+    recover_from: Option<PathBuf>,
     #[arg(hide = true)]
     words: Vec<String>,
 }
 
+impl Flags {
+    /// Whether a flag other than -update asks for a change to an existing cluster.
+    fn has_change(&self) -> bool {
+        !(self.add_server.is_empty() && self.remove_server.is_empty())
+            || self.renew
+            || self.renew_https
+            || self.replace_ca.is_some()
+            || self.replace_tokens
+            || self.keyring_file.is_some()
+            || self.recover_from.is_some()
+    }
+
+    fn usage_error(&self) -> Option<&'static str> {
+        let (creates, changes) = (!self.servers.is_empty(), self.has_change() || self.update);
+        let errors = [
+            (
+                creates && changes,
+                "-servers creates a cluster, so it cannot be combined with a flag that changes one.",
+            ),
+            (self.cert_days.is_some() && !(creates || self.renew), "-cert-days requires -servers or -renew."),
+            (
+                self.ca_days.is_some() && !(creates || self.replace_ca == Some(Stage::Install)),
+                "-ca-days requires -servers or -replace-ca=install.",
+            ),
+            (
+                self.require_installed && (!self.update || self.offline || self.has_change()),
+                "-require-installed requires -update, and cannot be combined with -offline or another change.",
+            ),
+            (
+                !creates && !changes,
+                "Pass -servers to create a cluster, or a flag such as -renew to change one.",
+            ),
+            (self.datacenter.is_some() && !creates, "-datacenter requires -servers."),
+            (
+                self.recover_from.is_some() && !(self.offline && self.keyring_file.is_some()),
+                "-recover-from requires -offline and -keyring-file.",
+            ),
+            (self.keyring_file.is_some() && !self.offline, "-keyring-file requires -offline."),
+        ];
+        errors.into_iter().find_map(|(applies, message)| applies.then_some(message))
+    }
+
+    fn lifetimes(&self, current: Lifetimes) -> Lifetimes {
+        Lifetimes {
+            certificate_days: self.cert_days.unwrap_or(current.certificate_days),
+            ca_days: self.ca_days.unwrap_or(current.ca_days),
+        }
+    }
+}
+
 /// # Errors
-/// The flags or the directory are invalid, or the change would be unsafe.
+/// The flags or the directory are invalid, the change would be unsafe, or a host lacks a bundle that is required.
 pub async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
     let usage = |message| Err(Failure::Usage(Some(message)));
     let [name] = &flags.words[..] else {
         return usage("Specify exactly one directory. Separate servers with commas, without spaces.");
     };
-    let is_change = !(flags.add_server.is_empty() && flags.remove_server.is_empty())
-        || flags.renew
-        || flags.replace_ca.is_some()
-        || flags.replace_tokens
-        || flags.update
-        || flags.keyring_file.is_some();
-    match (!flags.servers.is_empty(), is_change) {
-        (true, true) => {
-            usage("-servers creates a cluster, so it cannot be combined with a flag that changes one.")
-        }
-        (false, false) => usage("Pass -servers to create a cluster, or a flag such as -renew to change one."),
-        (true, _) => create(&flags, name, terminal).map(|()| 0),
-        _ if flags.datacenter.is_some() => usage("-datacenter requires -servers."),
-        _ if flags.keyring_file.is_some() && !flags.offline => usage("-keyring-file requires -offline."),
-        _ => change(&flags, name, terminal).await.map(|()| 0),
+    if let Some(message) = flags.usage_error() {
+        return usage(message);
+    }
+    // In the commands that are printed, the name must not look like a flag.
+    let name = if name.starts_with('-') { format!("./{name}") } else { name.clone() };
+    match flags.servers.is_empty() {
+        false => create(&flags, &name, terminal).map(|()| 0),
+        true => change(&flags, &name, terminal).await.map(|()| 0),
     }
 }
 
@@ -99,7 +162,9 @@ fn create(flags: &Flags, name: &str, terminal: &mut Terminal<'_>) -> Result<(), 
     if !is_datacenter(&datacenter) {
         return Err(error("-datacenter must be a DNS label: up to 63 letters, digits, '-' and '_'"));
     }
-    let (cluster, dir) = (Cluster::new(datacenter, &addresses(&flags.servers)?)?, files::absolute(name)?);
+    let cluster =
+        Cluster::new(datacenter, &addresses(&flags.servers)?, flags.lifetimes(Lifetimes::default()))?;
+    let dir = files::absolute(name)?;
     create_dir(&dir).map_err(files::failed("mkdir", &dir))?;
     let (_lock, file) = (files::lock(&dir)?, dir.join(CLUSTER_FILE));
     if file.exists() {
@@ -117,34 +182,7 @@ fn create(flags: &Flags, name: &str, terminal: &mut Terminal<'_>) -> Result<(), 
     }
     Access::PRIVATE.make_dir(&dir)?;
     outputs::write(&dir, &cluster, terminal)?;
-    terminal.line(format_args!(
-        "Created a cluster in {name}. Keep this directory secret, and keep a copy of it."
-    ))?;
-    print_setup_commands(&cluster, name, terminal)?;
-    let environment = shell_word(Path::new(name).join("operator.env").display());
-    terminal.line(format_args!(
-        "Set up the servers within 24 hours. Then, on this machine:\n  source {environment}\n  tidings doctor"
-    ))
-}
-
-fn print_setup_commands(cluster: &Cluster, name: &str, terminal: &mut Terminal<'_>) -> Result<(), Failure> {
-    let is_local = cluster.servers.keys().any(|it| it.loopback().is_some());
-    terminal.line(if is_local {
-        "Install each bundle in its own directory:"
-    } else {
-        "Copy each bundle to its host, and install it there:"
-    })?;
-    for bundle in cluster.bundles() {
-        let file = bundle.file_name();
-        terminal.line(match bundle.server {
-            _ if is_local => {
-                format!("  tidings setup -dir=DIR {}", shell_word(Path::new(name).join(file).display()))
-            }
-            Some(server) => format!("  sudo tidings setup {file:<20} # on {server}"),
-            None => format!("  sudo tidings setup {file:<20} # on every other host"),
-        })?;
-    }
-    Ok(())
+    next_steps::after_creation(&cluster, name, terminal)
 }
 
 async fn change(flags: &Flags, name: &str, terminal: &mut Terminal<'_>) -> Result<(), Failure> {
@@ -156,106 +194,84 @@ async fn change(flags: &Flags, name: &str, terminal: &mut Terminal<'_>) -> Resul
             "{name} has no {CLUSTER_FILE}. Pass the directory that `tidings init -servers` created"
         ))
     })?;
-    let mut new = changed(old.clone(), flags)?;
-    if !flags.offline {
-        let running = Running::read(&old).await?;
+    let mut new = changed(old.clone(), flags, terminal)?;
+    let running = if flags.offline { None } else { Some(Running::read(&old).await?) };
+    if let Some(running) = &running {
         running.check(&old, &new, terminal)?;
-        new.set_gossip_key(running.gossip_key()?);
+        let key = running.gossip_key()?;
+        if new.has_retired(&key) {
+            terminal.warn("the cluster has gone back to a gossip key that it had retired. If that key may have leaked, run `tidings keys -rotate` and `tidings init -update`");
+        }
+        new.set_gossip_key(key);
     }
     if new != old {
-        new.generation = old.next_generation()?;
+        new.advance(&old)?;
     }
     new.validate().context("Error in the new cluster file")?;
     outputs::write(&dir, &new, terminal)?;
     if flags.offline && flags.keyring_file.is_none() {
         terminal.warn("the gossip key was not checked. If you have rotated it, new hosts cannot join until you run `tidings init -update`");
     }
-    if days_left(&new.ca) < CERTIFICATE_DAYS.into() {
-        terminal.warn(format_args!(
-            "the CA expires in {} days, and all certificates with it. Use -replace-ca",
-            days_left(&new.ca).max(0)
-        ));
+    next_steps::after_change(&old, &new, name, terminal)?;
+    match running {
+        Some(running) if flags.require_installed => require_installed(&running, &new, terminal),
+        Some(running) if new == old => {
+            running.lag(&new).iter().for_each(|line| terminal.warn(line));
+            Ok(())
+        }
+        _ => Ok(()),
     }
-    if new.servers.len() < new.voters.into() {
-        terminal.warn(format_args!(
-            "the store keeps its {} voters, but the bundles list only {}. Add a server before you take another one down",
-            new.voters, new.servers.len()
-        ));
-    }
-    if new == old {
-        return terminal
-            .line(format_args!("Nothing has changed. The bundles are at generation {}.", new.generation));
-    }
-    let with_key = if new.gossip_key == old.gossip_key { "" } else { ", with the new gossip key" };
-    terminal.line(format_args!("Wrote generation {} of the bundles{with_key}.", new.generation))?;
-    print_next_steps(&old, &new, name, terminal)
 }
 
-fn changed(mut cluster: Cluster, flags: &Flags) -> Result<Cluster, Failure> {
+fn require_installed(
+    running: &Running,
+    cluster: &Cluster,
+    terminal: &mut Terminal<'_>,
+) -> Result<(), Failure> {
+    running.warn_of_unchecked_hosts("the generation", terminal);
+    match &running.lag(cluster)[..] {
+        [] => terminal.line("Every member with a bundle has the current one."),
+        lag => Err(error(format_args!(
+            "{}. Run `tidings setup` with the current bundles, or remove hosts that are gone with `tidings force-leave`",
+            lag.join(", and ")
+        ))),
+    }
+}
+
+fn changed(mut cluster: Cluster, flags: &Flags, terminal: &mut Terminal<'_>) -> Result<Cluster, Failure> {
+    if flags.ca_days.is_some()
+        && cluster.replacement.is_some()
+        && flags.lifetimes(cluster.lifetimes) != cluster.lifetimes
+    {
+        return Err(error(
+            "the new CA exists already, so -ca-days cannot apply to it. Finish this replacement first",
+        ));
+    }
+    cluster.lifetimes = flags.lifetimes(cluster.lifetimes);
+    let keyring = flags.keyring_file.as_deref().map(read_intact_keyring).transpose();
+    let primary = keyring.context("Error reading -keyring-file")?.map(|mut keys| keys.swap_remove(0));
+    if let (Some(path), Some(key)) = (&flags.recover_from, &primary) {
+        recovery::continue_from(&mut cluster, path, key, terminal)?;
+    }
     flags.replace_ca.map(|stage| cluster.replace_ca(stage)).transpose()?;
     cluster.change_servers(&addresses(&flags.add_server)?, &addresses(&flags.remove_server)?)?;
     if flags.renew {
         cluster.renew()?;
     }
+    if flags.renew_https {
+        cluster.renew_https()?;
+    }
     if flags.replace_tokens {
         cluster.replace_tokens()?;
     }
-    if let Some(path) = &flags.keyring_file {
-        let primary = read_intact_keyring(path).context("Error reading -keyring-file")?.swap_remove(0);
+    if let Some(primary) = primary {
         if cluster.has_retired(&primary) {
             return Err(error(
-                "-keyring-file has a key that this cluster has retired. Use the keyring of a host that has the latest key, or leave out -offline",
+                "-keyring-file has a key that this cluster has retired. Use the keyring of a host that has the latest key, or \
+                 leave out -offline. If all hosts have gone back to that key, run `tidings keys -rotate` on one of them first",
             ));
         }
         cluster.set_gossip_key(primary);
     }
     Ok(cluster)
-}
-
-fn print_next_steps(
-    old: &Cluster,
-    new: &Cluster,
-    name: &str,
-    terminal: &mut Terminal<'_>,
-) -> Result<(), Failure> {
-    if !new.trusted_cas().all(|ca| old.trusted_cas().any(|it| it == ca))
-        || new.trusted_cas().count() < old.trusted_cas().count()
-    {
-        terminal.line("The trusted CAs have changed. Give the new ca.pem to all HTTPS clients.")?;
-    }
-    if new.ca_file() != old.ca_file()
-        || new.prometheus_token != old.prometheus_token
-        || !new.servers.keys().eq(old.servers.keys())
-    {
-        terminal
-            .line(format_args!("Update Prometheus from {}.", Path::new(name).join("prometheus").display()))?;
-    }
-    print_setup_commands(new, name, terminal)?;
-    if new.operator_token != old.operator_token {
-        terminal.line(
-            "Until a host has its new bundle, it rejects the new tokens, including the one in operator.env.",
-        )?;
-    }
-    if old.generation == 1 && !new.servers.keys().eq(old.servers.keys()) {
-        terminal.line("These bundles create no store. If the cluster has never had one, `tidings setup` on the new server says how to allow that.")?;
-    }
-    if new.voters != old.voters {
-        terminal.line(format_args!(
-            "The store changes to {} voters once all servers have their bundles.",
-            new.voters
-        ))?;
-    }
-    for server in old.servers.keys().filter(|it| !new.servers.contains_key(it)) {
-        terminal.line(format_args!(
-            "Then run `sudo tidings leave` on {server} and disable its service, or `tidings force-leave NODE_NAME` if it is gone. Source operator.env again."
-        ))?;
-    }
-    if new.replacement.is_some() {
-        terminal.line(format_args!(
-            "Then continue with: tidings init -replace-ca={} {}",
-            new.next_stage(),
-            shell_word(name)
-        ))?;
-    }
-    Ok(())
 }

@@ -10,14 +10,16 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 use tidings_agent_api::control_api::KeyReport;
+use tidings_agent_api::control_api::examine::bundles::Stamp;
+use tidings_agent_api::control_api::store_status::StoreStatus;
 use tidings_agent_command::terminal::{Context as _, Failure, Terminal};
 use tidings_net::http::{Client, HttpError};
 use tidings_net::tls::Security;
 
 use super::cluster::Cluster;
-use crate::bundle::GENERATION_META;
 use crate::error;
 
+const NODES: &str = "/v1/catalog/nodes";
 const RESPONSE_MAX: usize = 64 << 20;
 const CATALOG_TIMEOUT: Duration = Duration::from_secs(5);
 /// The server waits for all members.
@@ -29,7 +31,9 @@ const LISTED_MAX: usize = 10;
 enum ServerError {
     #[error(transparent)]
     Http(#[from] HttpError),
-    #[error("it rejects this directory's operator token, so it may lack the latest bundle")]
+    #[error(
+        "it rejects this directory's operator token. Either it lacks the latest bundle, or this is an older copy of the directory"
+    )]
     Token,
     #[error("it responds with status {0}")]
     Status(StatusCode),
@@ -44,6 +48,43 @@ enum ServerError {
 struct Node {
     node: String,
     meta: Option<BTreeMap<String, String>>,
+}
+
+impl Node {
+    fn stamp(&self) -> Option<Stamp> {
+        Stamp::read(|key| self.meta.as_ref()?.get(key).map(String::as_str))
+    }
+}
+
+/// The names of the hosts whose bundle matches, if there are any.
+fn hosts(nodes: &[Node], matches: impl Fn(Option<Stamp>) -> bool) -> Option<String> {
+    listed(&Vec::from_iter(nodes.iter().filter(|it| matches(it.stamp())).map(|it| &*it.node)))
+}
+
+/// Whether a host has a bundle that this directory did not write.
+fn is_from_other_copy(stamp: &Stamp, cluster: &Cluster) -> bool {
+    let is_known = |id: &String| cluster.history.as_ref().is_some_and(|it| it.contains(id));
+    stamp.generation > cluster.generation || !stamp.id.as_ref().is_none_or(is_known)
+}
+
+/// Fails if the cluster follows another copy of the directory. A stray client must not block this copy forever.
+fn check_copy(nodes: &[Node], cluster: &Cluster) -> Result<(), Failure> {
+    let (generation, way_out) = (
+        cluster.generation,
+        "Use the latest copy of the directory. If that is lost, continue from a server's record with -offline -recover-from",
+    );
+    if let Some(hosts) = hosts(nodes, |it| it.is_some_and(|it| it.generation > generation)) {
+        return Err(error(format_args!(
+            "this directory is at generation {generation}, but a later one is installed on {hosts}. {way_out}"
+        )));
+    }
+    let is_foreign_server = |it: Stamp| it.servers_since.is_some() && is_from_other_copy(&it, cluster);
+    match hosts(nodes, |it| it.is_some_and(is_foreign_server)) {
+        Some(hosts) => {
+            Err(error(format_args!("another copy of this directory wrote the bundle on {hosts}. {way_out}")))
+        }
+        None => Ok(()),
+    }
 }
 
 #[derive(Deserialize)]
@@ -70,6 +111,7 @@ pub(super) struct Running {
     nodes: Vec<Node>,
     left: Members,
     keys: KeyReport,
+    store: StoreStatus,
 }
 
 async fn call<T: DeserializeOwned>(
@@ -95,32 +137,43 @@ impl Running {
             HeaderValue::try_from(format!("Bearer {}", cluster.operator_token)).context("Invalid token")?;
         let mut failures = String::new();
         for server in cluster.servers.keys() {
-            let client =
-                Client::new(server.https(), Some(Security { ca: None, identity: None }), RESPONSE_MAX);
-            let client = client.with_roots(roots.clone()).with_header(AUTHORIZATION, token.clone());
-            match Running::ask(&client, cluster.voters.into()).await {
+            let anonymous = || {
+                Client::new(server.https(), Some(Security { ca: None, identity: None }), RESPONSE_MAX)
+                    .with_roots(roots.clone())
+            };
+            let client = anonymous().with_header(AUTHORIZATION, token.clone());
+            let failure = match Running::ask(&client, cluster.voters.into()).await {
                 Ok(running) => return Ok(running),
-                Err(error) => failures += &format!("\n  {server}: {error}"),
+                Err(failure) => failure,
+            };
+            // By default, anyone may read which bundles the hosts have, and that tells which side has the old token.
+            if matches!(failure, ServerError::Token)
+                && let Ok(nodes) = call::<Vec<Node>>(&anonymous(), Method::GET, NODES, CATALOG_TIMEOUT).await
+            {
+                check_copy(&nodes, cluster)?;
             }
+            failures += &format!("\n  {server}: {failure}");
         }
         Err(Failure::Hinted(
             format!(
                 "Error: nothing was changed, because no server can confirm the cluster's gossip key and bundles:{failures}"
             ),
-            "to continue without these checks, pass -offline. If you have rotated the gossip key since the last change, also \
-             pass -keyring-file with a copy of a host's /var/lib/tidings/keyring",
+            "make sure that this is the latest copy of the directory. To continue without these checks, for example after \
+             the HTTPS certificates have expired, pass -offline. If you have rotated the gossip key since the last change, \
+             also pass -keyring-file with a copy of a host's /var/lib/tidings/keyring",
         ))
     }
 
     async fn ask(client: &Client, voters: usize) -> Result<Running, ServerError> {
-        let nodes: Vec<Node> = call(client, Method::GET, "/v1/catalog/nodes", CATALOG_TIMEOUT).await?;
+        let nodes: Vec<Node> = call(client, Method::GET, NODES, CATALOG_TIMEOUT).await?;
         let keys: KeyReport = call(client, Method::POST, "/v1/control/list-keys", KEYS_TIMEOUT).await?;
         // A server that has missed a rotation is alone, and would report the retired key.
         if keys.num_resp <= voters / 2 {
             return Err(ServerError::CutOff(keys.num_resp, nodes.len().max(voters)));
         }
         let left = call(client, Method::GET, "/v1/control/members?status=left", CATALOG_TIMEOUT).await?;
-        Ok(Running { nodes, left, keys })
+        let store = call(client, Method::GET, "/v1/control/store-status", KEYS_TIMEOUT).await?;
+        Ok(Running { nodes, left, keys, store })
     }
 
     pub(super) fn gossip_key(&self) -> Result<String, Failure> {
@@ -132,14 +185,6 @@ impl Running {
         }
     }
 
-    /// The names of the hosts whose generation matches, if there are any.
-    fn hosts(&self, matches: impl Fn(Option<u32>) -> bool) -> Option<String> {
-        let generation = |node: &Node| node.meta.as_ref()?.get(GENERATION_META)?.parse().ok();
-        let names: Vec<&str> =
-            self.nodes.iter().filter(|it| matches(generation(it))).map(|it| &*it.node).collect();
-        listed(&names)
-    }
-
     /// Checks that the change from `old` to `new` would cut off no host.
     pub(super) fn check(
         &self,
@@ -147,35 +192,52 @@ impl Running {
         new: &Cluster,
         terminal: &mut Terminal<'_>,
     ) -> Result<(), Failure> {
-        if let Some(hosts) = self.hosts(|it| it > Some(old.generation)) {
-            return Err(error(format_args!(
-                "this directory is at generation {}, but a later one is installed on {hosts}. Use the latest copy of the directory",
-                old.generation
-            )));
-        }
-        if let Some(hosts) = self.hosts(|it| it.is_some_and(|it| it < old.generation)).filter(|_| old == new)
-        {
-            terminal.warn(format_args!("generation {} is not installed on {hosts}", old.generation));
-        }
+        check_copy(&self.nodes, old)?;
         let Some(needed) =
             old.replacement.as_ref().filter(|_| old.replacement != new.replacement).map(|it| it.generation)
         else {
             return Ok(());
         };
-        if let Some(hosts) = self.hosts(|it| it.is_some_and(|it| it < needed)) {
+        let lacks_stage = |it: Stamp| it.generation < needed || is_from_other_copy(&it, old);
+        if let Some(hosts) = hosts(&self.nodes, |it| it.is_some_and(lacks_stage)) {
             return Err(error(format_args!(
                 "the previous stage (generation {needed}) is not in effect on {hosts}. Run `tidings setup` with the current \
                  bundle there, or remove hosts that are gone with `tidings force-leave`"
             )));
         }
+        self.warn_of_unchecked_hosts("the previous stage", terminal);
+        Ok(())
+    }
+
+    pub(super) fn warn_of_unchecked_hosts(&self, what: &str, terminal: &mut Terminal<'_>) {
         if let Some(hosts) = listed(&Vec::from_iter(self.left.members.iter().map(|it| &*it.name))) {
             terminal.warn(format_args!(
                 "these hosts have left, and need the latest bundle to use the store if they return: {hosts}"
             ));
         }
-        if let Some(hosts) = self.hosts(|it| it.is_none()) {
-            terminal.warn(format_args!("cannot check the previous stage on hosts without a bundle: {hosts}"));
+        if let Some(hosts) = hosts(&self.nodes, |it| it.is_none()) {
+            terminal.warn(format_args!("cannot check {what} on hosts without a bundle: {hosts}"));
         }
-        Ok(())
+    }
+
+    /// What keeps the cluster from running its current bundles everywhere.
+    pub(super) fn lag(&self, cluster: &Cluster) -> Vec<String> {
+        let is_foreign = |it: &Stamp| is_from_other_copy(it, cluster);
+        let is_behind = |it: &Stamp| {
+            // A server in format 1 looks like a client, but then the clients' generation is later than its own too.
+            let current =
+                if it.servers_since.is_some() { cluster.generation } else { cluster.client_generation() };
+            it.generation < current && !is_foreign(it)
+        };
+        let behind = hosts(&self.nodes, |it| it.as_ref().is_some_and(is_behind));
+        let foreign = hosts(&self.nodes, |it| it.as_ref().is_some_and(is_foreign));
+        let (running, listed) = (self.store.responding_servers(), cluster.servers.len());
+        let lines = [
+            behind.map(|hosts| format!("generation {} is not installed on {hosts}", cluster.generation)),
+            foreign.map(|hosts| format!("another copy of this directory wrote the bundle on {hosts}")),
+            (running < listed)
+                .then(|| format!("only {running} of the {listed} servers in the bundles respond")),
+        ];
+        lines.into_iter().flatten().collect()
     }
 }

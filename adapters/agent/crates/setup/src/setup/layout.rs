@@ -77,6 +77,11 @@ impl Layout {
         [self.certificates().join("installed.json"), self.data.join("installed.json")]
     }
 
+    /// Exists from an installation that needs a restart until that restart, in case `setup` is interrupted.
+    pub(super) fn restart_marker(&self) -> PathBuf {
+        self.certificates().join("restart-pending")
+    }
+
     pub(super) fn keyring(&self) -> PathBuf {
         self.data.join("keyring")
     }

@@ -1,47 +1,65 @@
 //! `setup`: installs a bundle on this host, and starts or reloads its agent.
 
+mod action;
+mod agent;
 mod config;
+mod exposure;
+mod keyring;
 mod layout;
 mod network;
 mod own_files;
 mod plan;
-mod record;
+pub(crate) mod record;
 mod report;
 mod route;
 mod systemd;
+mod wait;
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io;
 use std::time::Duration;
 
 use clap::Parser;
+use tidings_agent_api::control_api::reload::ReloadStatus;
+use tidings_agent_command::flags::Switch as _;
 use tidings_agent_command::terminal::{Context as _, Failure, Terminal};
-use tidings_agent_member::persist::data_dir::DataDir;
+use tidings_agent_runtime::util::duration;
 use tokio::time::timeout;
 
+use self::action::Action;
+use self::agent::{Agent, unresponsive};
 use self::layout::Layout;
 use self::plan::{Plan, make_config_dir};
-use self::report::{Agent, unresponsive};
-use self::systemd::systemctl;
+use self::report::Patience;
+use self::systemd::{Unit, systemctl};
 use crate::bundle::Bundle;
 use crate::document::{Document as _, DocumentError};
-use crate::{error, files, shell_word};
+use crate::files::{self, failed};
+use crate::shell_word;
 
-/// Time for the reload and the report. RPC has no timeout of its own.
+/// Time for the reload, and for the report. RPC has no timeout of its own.
 const AGENT_TIME: Duration = Duration::from_secs(120);
+/// Automation looks for this line.
+const UNCHANGED: &str = "Nothing has changed";
 
 #[derive(Debug, Parser)]
 #[command(
     about = "Installs a bundle from `tidings init` in /etc/tidings, and starts or reloads the systemd service.\n  \
-             The command checks everything first, keeps your own configuration files, and is safe to repeat.\n  \
-             It succeeds once the agent runs, even if the agent still waits for other hosts. If BUNDLE is -,\n  \
-             the bundle is read from stdin.",
+             The command checks everything first, and keeps your own configuration files. Repeating it changes\n  \
+             nothing. Without -wait, it succeeds once the agent runs, even if the agent still waits for other\n  \
+             hosts. If BUNDLE is -, the bundle is read from stdin.",
     override_usage = "tidings setup [options] BUNDLE"
 )]
 pub struct Flags {
     /// Install everything in this directory, without root or systemd, and print the command that starts the agent
     #[arg(long, value_name = "DIR")]
     dir: Option<String>,
+    /// Only print what would change
+    #[arg(long, switch = false)]
+    dry_run: bool,
+    /// Fail unless this host has joined, serves lookups and reaches the store within this time (for example, 2m)
+    #[arg(long, value_name = "TIME", value_parser = duration::parse)]
+    wait: Option<Duration>,
     #[arg(hide = true)]
     words: Vec<String>,
 }
@@ -51,72 +69,172 @@ fn read_bundle(path: &str) -> Result<Bundle, DocumentError> {
 }
 
 /// # Errors
-/// The bundle is invalid or does not fit this host, or the agent does not accept it.
+/// The bundle is invalid or does not fit this host, the agent does not accept it, or the host does not work in time.
 pub async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
     let [path] = &flags.words[..] else { return Err(Failure::Usage(Some("Specify exactly one bundle."))) };
     let bundle = read_bundle(path).context(&format!("Error reading {path}"))?;
     let layout = flags.dir.as_deref().map_or_else(Layout::of_package, Layout::in_dir)?;
-    let uses_systemd = flags.dir.is_none();
-    let is_active = uses_systemd && systemd::is_active().await?;
+    let unit = if flags.dir.is_none() { Some(systemd::unit().await?) } else { None };
+    if flags.dry_run {
+        if flags.wait.is_some() {
+            terminal.warn("-dry-run does not wait");
+        }
+        return preview(&bundle, &layout, unit, terminal).await.map(|()| 0);
+    }
+    let action = install(&bundle, &layout, unit, terminal).await?;
+    let patience = match (flags.wait, action) {
+        (Some(limit), _) => wait::until_working(&bundle, &layout, limit).await.map(|()| Patience::None)?,
+        (None, Action::PrintCommand) => return Ok(0),
+        (None, Action::Reload | Action::ReloadIfChanged) => Patience::RunningAgent,
+        (None, _) => Patience::NewAgent,
+    };
+    in_time(&layout, report::print(&bundle, &layout, patience, terminal)).await.map(|()| 0)
+}
+
+async fn in_time<T>(layout: &Layout, work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+    timeout(AGENT_TIME, work).await.map_err(|_| unresponsive(layout, "timed out"))?
+}
+
+fn installation(bundle: &Bundle, layout: &Layout) -> String {
+    format!("generation {} of {} in {}", bundle.generation, bundle.file_name(), layout.config.display())
+}
+
+async fn preview(
+    bundle: &Bundle,
+    layout: &Layout,
+    unit: Option<Unit>,
+    terminal: &mut Terminal<'_>,
+) -> Result<(), Failure> {
+    let plan = Plan::new(bundle, layout, terminal).await?;
+    let action = Action::choose(&plan, layout, unit).await?;
+    let mut changes = plan.changes(layout);
+    terminal.line(match changes.is_empty() {
+        true => format!("Already installed: {}", installation(bundle, layout)),
+        false => format!("Would install {}", installation(bundle, layout)),
+    })?;
+    changes.extend(unit.filter(|it| !it.is_enabled).map(|_| "enable the service".to_owned()));
+    changes.extend(match action {
+        Action::PrintCommand => None,
+        Action::Start => Some("start the agent".to_owned()),
+        Action::StopAndStart(reason) | Action::Restart(reason) => {
+            Some(format!("restart the agent, because {reason}"))
+        }
+        Action::Reload => Some("reload the agent".to_owned()),
+        Action::ReloadIfChanged => {
+            let ask = async { has_changed_files(&Agent::connect(layout).await?, terminal).await };
+            in_time(layout, ask).await?.then(|| "reload the agent, because its files have changed".to_owned())
+        }
+    });
+    if changes.is_empty() {
+        return terminal.line(UNCHANGED);
+    }
+    changes.iter().try_for_each(|change| terminal.line(format_args!("Would {change}")))
+}
+
+/// Writes the files, and makes the agent use them.
+async fn install(
+    bundle: &Bundle,
+    layout: &Layout,
+    unit: Option<Unit>,
+    terminal: &mut Terminal<'_>,
+) -> Result<Action, Failure> {
     if !layout.config.exists() {
         // The lock needs the directory, but a rejected bundle must leave nothing behind.
-        Plan::new(
-            &bundle,
-            &layout,
-            &mut Terminal { stdout: &mut io::sink(), stderr: &mut io::sink(), env: terminal.env },
-        )
-        .await?;
-        make_config_dir(&layout)?;
+        let mut silent = Terminal { stdout: &mut io::sink(), stderr: &mut io::sink(), env: terminal.env };
+        Action::choose(&Plan::new(bundle, layout, &mut silent).await?, layout, unit).await?;
+        make_config_dir(layout)?;
     }
     let _lock = files::lock(&layout.config)?;
-    let plan = Plan::new(&bundle, &layout, terminal).await?;
-    let is_running = DataDir::is_locked(&layout.data).map_err(files::failed("open", &layout.data))?;
-    if uses_systemd && is_running && !is_active {
-        return Err(error(format_args!(
-            "an agent that systemd did not start is using {}. Stop it first",
-            layout.data.display()
-        )));
-    }
-    match plan.restart_reason {
-        Some(reason) if is_active => {
+    let plan = Plan::new(bundle, layout, terminal).await?;
+    let action = Action::choose(&plan, layout, unit).await?;
+    let changes_files = !plan.changes(layout).is_empty();
+    match action {
+        Action::StopAndStart(reason) => {
             terminal.line(format_args!("Stopping the agent, because {reason}"))?;
             systemctl(&["stop"]).await?;
         }
-        Some(reason) if is_running => {
-            return Err(error(format_args!(
-                "the agent must be restarted, because {reason}. Stop it, and run this command again"
-            )));
+        Action::Restart(_) => {
+            layout.read_only().make_dir(&layout.certificates())?;
+            layout
+                .read_only()
+                .write(&layout.restart_marker(), "The next `tidings setup` restarts the agent.\n")?;
         }
         _ => {}
     }
-    let state = if plan.install(&layout)? { "Installed" } else { "Already installed:" };
-    terminal.line(format_args!(
-        "{state} generation {} of {} in {}",
-        bundle.generation,
-        bundle.file_name(),
-        layout.config.display()
-    ))?;
-    if uses_systemd {
-        systemctl(&["enable", "--now"]).await?;
-    } else if !is_running {
-        let [config, data] = [&layout.config, &layout.data].map(|dir| shell_word(dir.display()));
-        if bundle.server.is_some() && !layout.bootstrap_file().exists() {
-            terminal.line("This server uses the cluster's existing store, and creates no new one.")?;
-        }
-        terminal.line(format_args!(
-            "Start the agent with:\n  tidings agent -config-dir={config} -data-dir={data}"
-        ))?;
-        return Ok(0);
+    plan.install(layout)?;
+    let state = if changes_files { "Installed" } else { "Already installed:" };
+    terminal.line(format_args!("{state} {}", installation(bundle, layout)))?;
+    let enables = unit.is_some_and(|it| !it.is_enabled);
+    if enables {
+        systemctl(&["enable"]).await?;
     }
-    let apply = async {
-        let agent = Agent::connect(&layout).await?;
-        // Even if no file has changed, because an earlier run may have ended before its reload.
-        let reloads = (is_active || is_running) && plan.restart_reason.is_none();
-        if reloads {
-            agent.reload(terminal).await?;
+    let changes_agent = match action {
+        Action::PrintCommand => false,
+        Action::Reload | Action::ReloadIfChanged => in_time(layout, reload(action, layout, terminal)).await?,
+        Action::Start | Action::StopAndStart(_) | Action::Restart(_) => {
+            start(action, layout, terminal).await.map(|()| true)?
         }
-        terminal.line(if reloads { "Reloaded the agent" } else { "Started the agent" })?;
-        agent.report(&bundle, &layout, !reloads, terminal).await
     };
-    timeout(AGENT_TIME, apply).await.map_err(|_| unresponsive(&layout, "timed out"))?.map(|()| 0)
+    if !(changes_files || enables || changes_agent) {
+        terminal.line(UNCHANGED)?;
+    }
+    if action == Action::PrintCommand {
+        print_command(bundle, layout, terminal)?;
+    }
+    Ok(action)
+}
+
+async fn start(action: Action, layout: &Layout, terminal: &mut Terminal<'_>) -> Result<(), Failure> {
+    let (verb, done) = match action {
+        Action::Restart(reason) => ("restart", format!("Restarted the agent, because {reason}")),
+        _ => ("start", "Started the agent".to_owned()),
+    };
+    systemctl(&[verb]).await?;
+    let marker = layout.restart_marker();
+    if marker.exists() {
+        fs::remove_file(&marker).map_err(failed("remove", &marker))?;
+    }
+    Agent::connect(layout).await?;
+    terminal.line(done)
+}
+
+/// Returns whether the agent was reloaded.
+async fn reload(action: Action, layout: &Layout, terminal: &mut Terminal<'_>) -> Result<bool, Failure> {
+    let agent = Agent::connect(layout).await?;
+    if action == Action::ReloadIfChanged && !has_changed_files(&agent, terminal).await? {
+        return Ok(false);
+    }
+    agent.call::<ReloadStatus>("reload").await?.warnings.iter().for_each(|warning| terminal.warn(warning));
+    terminal.line("Reloaded the agent").map(|()| true)
+}
+
+/// The operator may have changed a file, or an earlier run may have ended before its reload.
+async fn has_changed_files(agent: &Agent, terminal: &mut Terminal<'_>) -> Result<bool, Failure> {
+    let ReloadStatus { warnings, has_changed_files } = agent.reload_status().await?;
+    if has_changed_files == Some(true) {
+        return Ok(true);
+    }
+    // A setting that needs a restart still needs it.
+    warnings.iter().for_each(|warning| terminal.warn(warning));
+    if has_changed_files.is_none() {
+        terminal.warn(
+            "the agent does not say whether it has loaded the current files, so it was not reloaded. If Tidings was upgraded, \
+             restart the agent",
+        );
+    }
+    Ok(false)
+}
+
+fn print_command(bundle: &Bundle, layout: &Layout, terminal: &mut Terminal<'_>) -> Result<(), Failure> {
+    if bundle.server.is_some() && !layout.bootstrap_file().exists() {
+        terminal.line(match report::clock_note(bundle) {
+            Some(note) if !plan::has_store_files(layout) => {
+                format!("This server creates no new store. {note} {}", report::how_to_allow_store(layout))
+            }
+            _ => "This server uses the cluster's existing store, and creates no new one.".to_owned(),
+        })?;
+    }
+    let [config, data] = [&layout.config, &layout.data].map(|dir| shell_word(dir.display()));
+    terminal
+        .line(format_args!("Start the agent with:\n  tidings agent -config-dir={config} -data-dir={data}"))
 }

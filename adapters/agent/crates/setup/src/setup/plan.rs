@@ -2,37 +2,41 @@
 
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde_json::json;
 use tidings_agent_command::terminal::{Failure, Terminal};
-use tidings_agent_config::read_intact_keyring;
+use tidings_agent_config::resolve;
 use tidings_agent_daemon::start::check::before_setup;
 use tidings_agent_runtime::files::writable;
 use tidings_agent_runtime::util::unix_time;
 use tidings_agent_store::disk;
 use tidings_agent_store::tls::{Mode, TlsConfig};
 
-use super::config;
+use super::keyring::NewKeyring;
 use super::layout::Layout;
 use super::network::Network;
 use super::own_files::{OwnFiles, agent_flags};
 use super::record::{Record, how_to_reset};
+use super::{config, exposure, route};
 use crate::bundle::{Bundle, CA, IDENTITY};
 use crate::document::Document as _;
 use crate::error;
-use crate::files::{Access, digest, failed, is_edited};
+use crate::files::{Access, failed, has_text, is_edited};
 
 pub(super) struct Plan<'a> {
     bundle: &'a Bundle,
     own: OwnFiles,
     network: Network,
     record: Record,
-    has_retired_key: bool,
     allows_new_store: bool,
-    /// Why a running agent must stop first, if it must.
-    pub(super) restart_reason: Option<&'static str>,
+    pub(super) new_keyring: Option<NewKeyring>,
+    /// A client becomes a server.
+    pub(super) is_promotion: bool,
 }
+
+/// Who may read a file, its path, and its text.
+type File = (Access, PathBuf, String);
 
 impl<'a> Plan<'a> {
     /// Makes every check, and changes nothing.
@@ -58,25 +62,16 @@ impl<'a> Plan<'a> {
         }
         let own = OwnFiles::read(layout)?;
         config::check_conflicts(bundle, layout, &own)?;
-        config::warn_if_open(&own, terminal);
-        let has_retired_key = layout.keyring().exists() && has_retired_key(bundle, layout, terminal)?;
-        let is_promoted = record.is_server && earlier.iter().any(|it| !it.is_server);
-        let has_backups =
-            fs::read_dir(&layout.backups).is_ok_and(|files| files.flatten().any(|it| it.path().is_file()));
-        let has_had_store =
-            earlier.iter().any(|it| it.is_server) || has_backups || layout.data.join(disk::LOG).exists();
+        let is_new_bundle = earlier.iter().all(|it| it.generation < bundle.generation);
+        let has_had_store = earlier.iter().any(|it| it.is_server) || has_store_files(layout);
         let plan = Plan {
             bundle,
+            new_keyring: NewKeyring::needed(bundle, is_new_bundle, layout, terminal)?,
             network: Network::choose(bundle, layout, &own).await?,
             own,
-            record,
-            has_retired_key,
             allows_new_store: !has_had_store && bundle.creates_store_until > Some(unix_time::now().as_secs()),
-            restart_reason: match () {
-                () if !layout.keyring().exists() => Some("its keyring is missing"),
-                () if has_retired_key => Some("it has a retired gossip key"),
-                () => is_promoted.then_some("it becomes a server"),
-            },
+            is_promotion: record.is_server && earlier.iter().any(|it| !it.is_server),
+            record,
         };
         plan.check_directories(layout)?;
         plan.rehearse(layout, terminal)?;
@@ -112,7 +107,11 @@ impl<'a> Plan<'a> {
             flag("snapshot", &copy.data.join("snapshot")),
             flag("keyring-file", &copy.keyring()),
         ]);
-        let found = before_setup(&agent_flags(flags));
+        let flags = agent_flags(flags);
+        let found = before_setup(&flags);
+        if let Some(config) = flags.read().ok().and_then(|settings| resolve(&settings, &mut |_| {}).ok()) {
+            exposure::warn(&config, self.record.is_server, &self.own, terminal);
+        }
         let shown =
             |text: &str| text.replace(&*copy.config.to_string_lossy(), &real.config.to_string_lossy());
         found.warnings.iter().for_each(|it| terminal.warn(shown(it.trim_start_matches("Warning: "))));
@@ -141,52 +140,84 @@ impl<'a> Plan<'a> {
         })
     }
 
-    /// Returns whether any file has changed.
-    ///
-    /// The order makes an interruption harmless. The permission to create a store precedes the records, after which it is
-    /// never given again. The records precede all that an older bundle must not replace. The agent reads none of this
-    /// until the configuration file exists, which also announces the generation.
-    pub(super) fn install(&self, layout: &Layout) -> Result<bool, Failure> {
+    /// The directories that are missing, or have the wrong owner or mode.
+    fn directories(&self, layout: &Layout) -> Vec<(Access, PathBuf)> {
         let (read_only, writable) = (layout.read_only(), layout.writable());
-        make_config_dir(layout)?;
-        read_only.make_dir(&layout.certificates())?;
-        // systemd corrects the owners of the files in this directory, but only if the directory's own is wrong.
-        if !layout.data.exists() {
-            writable.make_dir(&layout.data)?;
-        }
-        if self.record.is_server && !is_owned(&layout.backups, writable) {
-            writable.make_dir(&layout.backups)?;
-        }
+        let all = [
+            (read_only, layout.certificates(), !read_only.has_dir(&layout.certificates())),
+            // systemd corrects the owners of the files in this directory, but only if the directory's own is wrong.
+            (writable, layout.data.clone(), !layout.data.exists()),
+            (writable, layout.backups.clone(), self.record.is_server && !is_owned(&layout.backups, writable)),
+        ];
+        all.into_iter().filter(|(.., is_needed)| *is_needed).map(|(access, path, _)| (access, path)).collect()
+    }
+
+    /// The files that the agent reads at a reload.
+    fn configuration(&self, layout: &Layout) -> Vec<File> {
+        let certificates =
+            self.bundle.files.iter().map(|(name, text)| (layout.certificates().join(name), text.clone()));
+        let config = (layout.config_file(), config::render(self.bundle, layout, &self.network, &self.own));
+        certificates.chain([config]).map(|(path, text)| (layout.read_only(), path, text)).collect()
+    }
+
+    /// All files, in an order that makes an interruption harmless.
+    ///
+    /// The permission to create a store and the replacement of a keyring precede the records, after which neither happens
+    /// again. The records precede all that an older bundle must not replace. The agent reads none of this until the
+    /// configuration file exists, which also announces the generation.
+    fn files(&self, layout: &Layout) -> Vec<File> {
+        let writable = layout.writable();
+        let keyring = || (writable, layout.keyring(), format!("{}\n", json!([self.bundle.gossip_key])));
         let mut files = Vec::new();
         if self.allows_new_store {
-            files.push((
-                writable,
-                layout.bootstrap_file(),
-                "The agent deletes this file once the cluster has a store.\n".to_owned(),
-            ));
+            let text = "The agent deletes this file once the cluster has a store.\n";
+            files.push((writable, layout.bootstrap_file(), text.to_owned()));
         }
-        files.extend(
-            [read_only, writable]
-                .into_iter()
-                .zip(layout.records())
-                .map(|(access, path)| (access, path, self.record.render())),
-        );
-        if self.has_retired_key || !layout.keyring().exists() {
-            files.push((writable, layout.keyring(), format!("{}\n", json!([self.bundle.gossip_key]))));
-        }
-        files.extend(
-            [CA, IDENTITY]
-                .map(|name| (read_only, layout.certificates().join(name), self.bundle.files[name].clone())),
-        );
-        files.push((
-            read_only,
-            layout.config_file(),
-            config::render(self.bundle, layout, &self.network, &self.own),
-        ));
+        let has_keyring = layout.keyring().exists();
+        files.extend((has_keyring && self.new_keyring == Some(NewKeyring::Retired)).then(keyring));
+        let records = [layout.read_only(), writable].into_iter().zip(layout.records());
+        files.extend(records.map(|(access, path)| (access, path, self.record.render())));
+        // A keyring without a record would look like that of an agent that was set up by hand.
+        files.extend((!has_keyring).then(keyring));
+        files.extend(self.configuration(layout));
         files
-            .iter()
-            .try_fold(false, |has_changed, (access, path, text)| Ok(access.write(path, text)? | has_changed))
     }
+
+    /// What [`Plan::install`] would do, as in `create /etc/tidings/setup`.
+    pub(super) fn changes(&self, layout: &Layout) -> Vec<String> {
+        let describe = |path: &Path, has_contents| match () {
+            () if !path.exists() => format!("create {}", path.display()),
+            () if has_contents => format!("correct the owner and mode of {}", path.display()),
+            () => format!("replace {}", path.display()),
+        };
+        let directories = self.directories(layout).into_iter().map(|(_, path)| describe(&path, true));
+        let files =
+            self.files(layout).into_iter().filter(|(access, path, text)| !access.has_file(path, text));
+        directories.chain(files.map(|(_, path, text)| describe(&path, has_text(&path, &text)))).collect()
+    }
+
+    pub(super) fn changes_configuration(&self, layout: &Layout) -> bool {
+        self.configuration(layout).iter().any(|(_, path, text)| !has_text(path, text))
+    }
+
+    /// Whether the agent is to advertise another address than the installed file says.
+    pub(super) fn changes_address(&self, layout: &Layout) -> bool {
+        layout.config_file().exists()
+            && !self.own.has("advertise")
+            && route::installed_advertise(layout) != self.network.advertise
+    }
+
+    pub(super) fn install(&self, layout: &Layout) -> Result<(), Failure> {
+        make_config_dir(layout)?;
+        self.directories(layout).iter().try_for_each(|(access, path)| access.make_dir(path))?;
+        self.files(layout).iter().try_for_each(|(access, path, text)| access.write(path, text))
+    }
+}
+
+/// Whether this host has a store or a backup of one.
+pub(super) fn has_store_files(layout: &Layout) -> bool {
+    fs::read_dir(&layout.backups).is_ok_and(|files| files.flatten().any(|it| it.path().is_file()))
+        || layout.data.join(disk::LOG).exists()
 }
 
 /// An existing directory keeps its mode, because the operator's files are in it too.
@@ -196,25 +227,4 @@ pub(super) fn make_config_dir(layout: &Layout) -> Result<(), Failure> {
 
 fn is_owned(dir: &Path, access: Access) -> bool {
     dir.metadata().is_ok_and(|found| access.owner.is_none_or(|(user, _)| user == found.uid()))
-}
-
-/// Whether the host has missed a rotation. The agent updates its keyring, so any other one is as new as the bundle, or newer.
-fn has_retired_key(bundle: &Bundle, layout: &Layout, terminal: &mut Terminal<'_>) -> Result<bool, Failure> {
-    let path = layout.keyring();
-    let keys = read_intact_keyring(&path).map_err(|why| {
-        error(format_args!(
-            "cannot use {}: {why}. Delete the file to get the bundle's gossip key",
-            path.display()
-        ))
-    })?;
-    let is_retired = |key: &String| bundle.retired_gossip_keys.contains(&digest(key));
-    if is_retired(&keys[0]) {
-        return Ok(true);
-    }
-    if keys.iter().any(is_retired) {
-        terminal.warn("this host still accepts a retired gossip key. Run `tidings keys -rotate`, and then `tidings init -update`");
-    } else if keys[0] != bundle.gossip_key {
-        terminal.warn("keeping this host's gossip key, which is not the bundle's. After a rotation, run `tidings init -update`, or new hosts cannot join");
-    }
-    Ok(false)
 }

@@ -27,11 +27,16 @@ pub(super) fn is_overridden(own: &OwnFiles) -> bool {
     own.has("advertise") || own.has("interface") || !binds_all
 }
 
-/// The template that an earlier run wrote, unless its interface is gone.
-pub(super) fn installed_template(layout: &Layout) -> Option<String> {
+/// The address or template that an earlier run wrote.
+pub(super) fn installed_advertise(layout: &Layout) -> Option<String> {
     let path = layout.config_file();
     let content = parse_as(&path, &fs::read_to_string(&path).ok()?).ok()?;
-    content.get("advertise")?.as_str().filter(|text| names_existing_interface(text)).map(str::to_owned)
+    content.get("advertise")?.as_str().map(str::to_owned)
+}
+
+/// The template that an earlier run wrote, unless its interface is gone.
+pub(super) fn installed_template(layout: &Layout) -> Option<String> {
+    installed_advertise(layout).filter(|text| names_existing_interface(text))
 }
 
 /// The template for a host that reaches these servers, if it needs one.

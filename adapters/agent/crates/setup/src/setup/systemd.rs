@@ -28,9 +28,16 @@ pub(super) async fn systemctl(words: &[&str]) -> Result<String, Failure> {
     Err(error(format_args!("`systemctl {} tidings` failed: {why}", words.join(" "))))
 }
 
-/// Checks that systemd can control the agent, and returns whether the unit is active.
-pub(super) async fn is_active() -> Result<bool, Failure> {
-    let properties = systemctl(&["show", "--property=LoadState,ActiveState"]).await.unwrap_or_default();
+#[derive(Clone, Copy)]
+pub(super) struct Unit {
+    pub(super) is_active: bool,
+    pub(super) is_enabled: bool,
+}
+
+/// Checks that systemd can control the agent, and returns the state of its unit.
+pub(super) async fn unit() -> Result<Unit, Failure> {
+    let properties =
+        systemctl(&["show", "--property=LoadState,ActiveState,UnitFileState"]).await.unwrap_or_default();
     let has = |property| properties.lines().any(|line| line == property);
     if !has("LoadState=loaded") {
         return Err(error(
@@ -38,5 +45,6 @@ pub(super) async fn is_active() -> Result<bool, Failure> {
              an agent without systemd",
         ));
     }
-    Ok(!has("ActiveState=inactive") && !has("ActiveState=failed"))
+    let is_active = !has("ActiveState=inactive") && !has("ActiveState=failed");
+    Ok(Unit { is_active, is_enabled: has("UnitFileState=enabled") })
 }
