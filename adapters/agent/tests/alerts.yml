@@ -61,7 +61,7 @@ tests:
                 The store host is down or has left, a replicated store has no leader, the store was replaced by a new one,
                 or the cluster has more than one store. Run `tidings store status` to see the cause and how to fix it.
 
-  - name: a replicated store is degraded only while it has a leader and lacks a voter
+  - name: a replicated store becomes degraded only if it has a leader and lacks a voter
     interval: 1m
     input_series:
       - { series: 'tidings_store_voters_wanted{job="prod"}', values: "3x30" }
@@ -184,6 +184,8 @@ tests:
       - { series: 'tidings_store_tls_expiry_timestamp_seconds{instance="a"}', values: "1213200x90" }
       - { series: 'tidings_store_tls_expiry_timestamp_seconds{instance="short-lived"}', values: "259200x90" }
       - { series: 'tidings_store_tls_renewal_timestamp_seconds{instance="short-lived"}', values: "194400x90" }
+      - { series: 'tidings_store_tls_expiry_timestamp_seconds{instance="long-lived"}', values: "7779600x90" }
+      - { series: 'tidings_store_tls_renewal_timestamp_seconds{instance="long-lived"}', values: "3600x90" }
       - { series: 'tidings_store_tls_problems{job="j", instance="a", cause="clock"}', values: "1x90" }
       - { series: 'tidings_store_tls_problems{job="j", instance="a", cause="ca"}', values: "0x90" }
     alert_rule_test:
@@ -193,8 +195,11 @@ tests:
         exp_alerts:
           - exp_labels: { instance: a, severity: warning }
             exp_annotations:
-              summary: The store certificate or CA of a has less than 14 days left
-              description: Renew store_tls_cert_file or store_tls_ca_file, and run `tidings reload`. With bundles, use `tidings init`.
+              summary: The store certificate or CA of a is due for renewal
+              description: &renew >-
+                Renew store_tls_cert_file or store_tls_ca_file, and run `tidings reload`. With bundles, use `tidings init -renew`.
+          - exp_labels: { instance: long-lived, severity: warning }
+            exp_annotations: { summary: The store certificate or CA of long-lived is due for renewal, description: *renew }
       - alertname: TidingsStoreUnverified
         eval_time: 10m
         exp_alerts:
@@ -203,10 +208,14 @@ tests:
               summary: "Agents of cluster j cannot verify a certificate for the store (cause: clock)"
               description: Run `tidings doctor` on an agent that reports tidings_store_tls_problems.
 
-  - name: a certificate is reported two weeks before it expires
+  - name: an HTTPS certificate is reported when it is due, or two weeks ahead if the agent does not say when
     interval: 1m
     input_series:
       - { series: 'tidings_tls_certificate_expiry_timestamp_seconds{instance="a"}', values: "1213200x90" }
+      - { series: 'tidings_tls_certificate_expiry_timestamp_seconds{instance="short-lived"}', values: "259200x90" }
+      - { series: 'tidings_tls_certificate_renewal_timestamp_seconds{instance="short-lived"}', values: "172800x90" }
+      - { series: 'tidings_tls_certificate_expiry_timestamp_seconds{instance="long-lived"}', values: "7779600x90" }
+      - { series: 'tidings_tls_certificate_renewal_timestamp_seconds{instance="long-lived"}', values: "3600x90" }
     alert_rule_test:
       - { alertname: TidingsCertificateExpiring, eval_time: 59m, exp_alerts: [] }
       - alertname: TidingsCertificateExpiring
@@ -214,8 +223,11 @@ tests:
         exp_alerts:
           - exp_labels: { instance: a, severity: warning }
             exp_annotations:
-              summary: The HTTPS certificate of a has less than 14 days left
-              description: Renew the certificate in http_cert_file, and run `tidings reload`. With bundles, use `tidings init`.
+              summary: The HTTPS certificate of a is due for renewal
+              description: &renew_https >-
+                Renew the certificate in http_cert_file, and run `tidings reload`. With bundles, use `tidings init -renew-https`.
+          - exp_labels: { instance: long-lived, severity: warning }
+            exp_annotations: { summary: The HTTPS certificate of long-lived is due for renewal, description: *renew_https }
 
   - name: a failing disk is reported, but a short failure is not
     interval: 1m
@@ -329,3 +341,167 @@ tests:
             exp_annotations:
               summary: a may still accept revoked tokens
               description: Run `tidings doctor` to see why that agent cannot reach the store.
+
+  - name: every alert keeps firing while its metrics are missing, and resolves when they are healthy again
+    # Minutes 0 to 70 are bad, 71 to 160 have no data, and the rest are healthy.
+    interval: 1m
+    input_series:
+      - { series: 'up{job="j", instance="a"}', values: "1x70 0x89 1x20" }
+      - { series: 'tidings_serf_members{job="j", instance="a"}', values: "3x70 stale _x89 1x20" }
+      - { series: 'tidings_serf_members_failed{job="j", instance="a"}', values: "3x70 stale _x89 0x20" }
+      - { series: 'tidings_serf_members_left{job="j", instance="a"}', values: "0x70 stale _x89 0x20" }
+      - { series: 'tidings_store_hosts{job="j", instance="a"}', values: "1x70 stale _x89 1x20" }
+      - { series: 'tidings_store_hosts_failed{job="j", instance="a"}', values: "1x70 stale _x89 0x20" }
+      - { series: 'tidings_store_failure_tolerance{job="j", instance="a"}', values: "0x70 stale _x89 1x20" }
+      - { series: 'tidings_store_voters_current{job="j", instance="a"}', values: "2x70 stale _x89 3x20" }
+      - { series: 'tidings_store_voters_wanted{job="j", instance="a"}', values: "3x70 stale _x89 3x20" }
+      - { series: 'tidings_store_leader_term{job="j", instance="a"}', values: "1x70 stale _x89 1x20" }
+      - { series: 'tidings_store_replicas_diverged{job="j", instance="a"}', values: "1x70 stale _x89 0x20" }
+      - { series: 'tidings_store_size_bytes{job="j", instance="a"}', values: "5e8x70 stale _x89 1x20" }
+      - { series: 'tidings_store_size_limit_bytes{job="j", instance="a"}', values: "5e8x70 stale _x89 5e8x20" }
+      - { series: 'tidings_store_takeovers{job="j", instance="a"}', values: "0+1x70 stale _x89 0x20" }
+      - { series: 'tidings_store_acl_versions{job="j", instance="a"}', values: "2x70 stale _x89 1x20" }
+      - { series: 'tidings_tls_certificate_expiry_timestamp_seconds{job="j", instance="a"}', values: "0x70 stale _x89 1e9x20" }
+      - { series: 'tidings_store_tls_expiry_timestamp_seconds{job="j", instance="a"}', values: "0x70 stale _x89 1e9x20" }
+      - { series: 'tidings_store_tls_problems{job="j", instance="a"}', values: "1x70 stale _x89 0x20" }
+      - { series: 'tidings_http_requests{job="j", instance="a", route="/v1/kv/*", status="500"}', values: "0+1x70 stale _x89 0x20" }
+      - { series: 'tidings_dns_denied{job="j", instance="a"}', values: "0+1x70 stale _x89 0x20" }
+      - { series: 'tidings_access_cache_age_seconds{job="j", instance="a"}', values: "99x70 stale _x89 1x20" }
+      - { series: 'tidings_store_backups_failing{job="j", instance="a"}', values: "1x70 stale _x89 0x20" }
+      - { series: 'tidings_store_last_backup_timestamp_seconds{job="j", instance="a"}', values: "-20000x70 stale _x89 9000x20" }
+      - { series: 'tidings_catalog_services_unavailable{job="j", instance="a"}', values: "1x70 stale _x89 0x20" }
+      - { series: 'tidings_catalog_stale_seconds{job="j", instance="a"}', values: "99x70 stale _x89 0x20" }
+      - { series: 'tidings_catalog_evicted_records{job="j", instance="a"}', values: "1x70 stale _x89 0x20" }
+      - { series: 'tidings_catalog_records{job="j", instance="a"}', values: "9x70 stale _x89 1x20" }
+      - { series: 'tidings_catalog_records_limit{job="j", instance="a"}', values: "9x70 stale _x89 9x20" }
+      - { series: 'tidings_catalog_owner_near_share{job="j", instance="a"}', values: "1x70 stale _x89 0x20" }
+      - { series: 'tidings_agent_disk_failing{job="j", instance="a"}', values: "1x70 stale _x89 0x20" }
+      - { series: 'tidings_memberlist_health_score{job="j", instance="a"}', values: "5x70 stale _x89 0x20" }
+    promql_expr_test:
+      # All alerts but the three about scrapes.
+      - expr: count(ALERTS{alertstate="firing"})
+        eval_time: 70m
+        exp_samples: [{ labels: '{}', value: 26 }]
+      - expr: count(ALERTS{alertstate="firing"})
+        eval_time: 160m
+        exp_samples: [{ labels: '{}', value: 28 }]
+      - expr: count by (alertname) (ALERTS)
+        eval_time: 164m
+        exp_samples: [{ labels: '{alertname="TidingsClusterUnreachable"}', value: 1 }]
+      - { expr: 'ALERTS', eval_time: 167m, exp_samples: [] }
+
+  - name: a cluster without metrics is reported, whatever its job is called, but a short gap or another program is not
+    interval: 1m
+    input_series:
+      - { series: 'up{job="tidings", instance="never-scraped"}', values: "0x1500" }
+      - { series: 'up{job="down", instance="a"}', values: "1x9 0x1490" }
+      - { series: 'tidings_serf_members{job="down", instance="a"}', values: "1x9 stale" }
+      - { series: 'up{job="removed", instance="a"}', values: "1x9 stale" }
+      - { series: 'tidings_serf_members{job="removed", instance="a"}', values: "1x9 stale" }
+      - { series: 'up{job="restarted", instance="a"}', values: "1x9 0 1x1490" }
+      - { series: 'tidings_serf_members{job="restarted", instance="a"}', values: "1x9 stale 1x1490" }
+      - { series: 'up{job="node", instance="a"}', values: "1x9 0x1490" }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertstate="firing", severity="critical"})
+        eval_time: 11m
+        exp_samples: [{ labels: '{job="tidings"}', value: 1 }]
+      - expr: count by (job) (ALERTS{alertstate="firing", severity="critical"})
+        eval_time: 12m
+        exp_samples:
+          - { labels: '{job="tidings"}', value: 1 }
+          - { labels: '{job="down"}', value: 1 }
+          - { labels: '{job="removed"}', value: 1 }
+      # A removed job is forgotten after a day.
+      - expr: count by (job) (ALERTS{alertstate="firing", severity="critical"})
+        eval_time: 25h
+        exp_samples:
+          - { labels: '{job="tidings"}', value: 1 }
+          - { labels: '{job="down"}', value: 1 }
+
+  - name: rules without a job are reported
+    interval: 1m
+    input_series:
+      - { series: 'up{job="node", instance="a"}', values: "1x9" }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+        exp_samples: [{ labels: '{alertname="TidingsJobMissing"}', value: 1 }]
+
+  - name: the alerts of an agent that is down last until its target is removed
+    interval: 1m
+    input_series:
+      - { series: 'up{job="j", instance="a"}', values: "1x30" }
+      - { series: 'tidings_serf_members{job="j", instance="a"}', values: "2x30" }
+      - { series: 'up{job="j", instance="b"}', values: "1x9 0x9 stale" }
+      - { series: 'tidings_serf_members{job="j", instance="b"}', values: "2x9 stale" }
+      - { series: 'tidings_agent_disk_failing{job="j", instance="b"}', values: "1x9 stale" }
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 19m
+        exp_samples:
+          - { labels: '{alertname="TidingsDiskFailing", instance="b"}', value: 1 }
+          - { labels: '{alertname="TidingsAgentUnreachable", instance="b"}', value: 1 }
+      - { expr: 'ALERTS', eval_time: 23m, exp_samples: [] }
+
+  - name: no alert resolves if all targets vanish, one after the other
+    interval: 1m
+    input_series:
+      - { series: 'up{job="j", instance="a"}', values: "1x10 stale" }
+      - { series: 'tidings_serf_members{job="j", instance="a"}', values: "2x10 stale" }
+      - { series: 'up{job="j", instance="b"}', values: "0x9 stale" }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="TidingsAgentUnreachable", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{}', value: 1 }]
+
+  - name: a store outage lasts while the store host is down, even after the other agents have forgotten the host
+    interval: 1m
+    input_series:
+      - { series: 'tidings_serf_members{job="j", instance="a"}', values: "1x1600" }
+      - { series: 'tidings_store_hosts{job="j", instance="a"}', values: "1x9 0x1590" }
+      - { series: 'up{job="j", instance="b"}', values: "1x9 0x1540 stale" }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="TidingsStoreUnavailable", alertstate="firing"})
+        eval_time: 25h
+        exp_samples: [{ labels: '{}', value: 1 }]
+      - { expr: 'ALERTS', eval_time: 26h, exp_samples: [] }
+
+  - name: a store is unavailable if it never had a leader, or if no agent can confirm its tokens
+    interval: 1m
+    input_series:
+      - { series: 'tidings_store_leader_term{job="empty", instance="a"}', values: "0x3" }
+      - { series: 'tidings_access_cache_age_seconds{job="silent", instance="a"}', values: "90x3" }
+      - { series: 'tidings_access_cache_age_seconds{job="working", instance="a"}', values: "90x3" }
+      - { series: 'tidings_access_cache_age_seconds{job="working", instance="b"}', values: "5x3" }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="TidingsStoreUnavailable", alertstate="firing"})
+        eval_time: 2m
+        exp_samples: [{ labels: '{job="empty"}', value: 1 }, { labels: '{job="silent"}', value: 1 }]
+
+  - name: requests are failing only if none on the route has succeeded for minutes
+    interval: 1m
+    input_series:
+      - { series: 'tidings_http_requests{instance="broken", route="/v1/kv/*", status="500"}', values: "0+5x9" }
+      - { series: 'tidings_http_requests{instance="broken", route="/v1/kv/*", status="200"}', values: "7x9" }
+      - { series: 'tidings_http_requests{instance="mixed", route="/v1/kv/*", status="500"}', values: "0+5x9" }
+      - { series: 'tidings_http_requests{instance="mixed", route="/v1/kv/*", status="404"}', values: "0+1x9" }
+      - { series: 'tidings_http_requests{instance="election", route="/v1/kv/*", status="500"}', values: "0x3 5x5" }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="TidingsRequestsFailing"})
+        eval_time: 6m
+        exp_samples: [{ labels: '{instance="broken"}', value: 1 }]
+
+  - name: a store is full only if a majority cannot write
+    interval: 1m
+    input_series:
+      - { series: 'tidings_store_size_bytes{job="j", instance="a"}', values: "96x9" }
+      - { series: 'tidings_store_size_limit_bytes{job="j", instance="a"}', values: "100x9" }
+      - { series: 'tidings_store_size_bytes{job="j", instance="b"}', values: "90x4 96x4" }
+      - { series: 'tidings_store_size_limit_bytes{job="j", instance="b"}', values: "100x9" }
+      - { series: 'tidings_store_size_bytes{job="j", instance="c"}', values: "90x9" }
+      - { series: 'tidings_store_size_limit_bytes{job="j", instance="c"}', values: "100x9" }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertname="TidingsStoreFull"}', eval_time: 4m, exp_samples: [] }
+      - expr: count(ALERTS{alertname="TidingsStoreFull", alertstate="firing"})
+        eval_time: 6m
+        exp_samples: [{ labels: '{}', value: 1 }]
