@@ -3,6 +3,7 @@
 Usage: outages.py PATH_TO_TIDINGS native|consul|bundles
 """
 
+import contextlib
 import json
 import socket
 import sys
@@ -11,6 +12,7 @@ import time
 
 import secured
 from hosts import Cluster, cluster, instances, until
+from monitor import Monitor
 from secured import DNS_TOKEN, HAS_BUNDLES, LOOKUP
 
 
@@ -56,6 +58,7 @@ class Drill:
         self.await_redundancy()
         # Followers learn of a commit with the next heartbeat.
         time.sleep(2)
+        self.monitor = Monitor(site, self.clients[1].ip) if HAS_BUNDLES else None
 
     def await_redundancy(self) -> None:
         until("the store has three voters", lambda: self.clients[0].call("GET", "status/redundancy", "")[0] == 200)
@@ -83,9 +86,22 @@ class Drill:
         for server in self.servers[1:]:
             server.kill()
         self.restart_clients_and_discover()
+        if self.monitor:
+            # Earlier lookups would have filled the client's token cache.
+            self.monitor.watch("lookups", lambda: -1 not in self.clients[1].instances(self.web))
+            self.monitor.hold_outage()
         survivor = self.servers[0]
         assert "n2" in survivor.command("members") and "n2" in survivor.command("store status", check=False)
         survivor.command("backup -stale store.snap")
+
+    def lose_all_servers(self) -> None:
+        with self.monitor.getting_worse() if self.monitor else contextlib.nullcontext():
+            for server in self.servers:
+                server.wipe()
+            self.restart_clients_and_discover()
+        if self.monitor:
+            self.monitor.assert_blind()
+            self.monitor.restart_prometheus()
 
     def restore(self) -> None:
         """Follows the messages."""
@@ -107,6 +123,9 @@ class Drill:
         host = self.servers[0]
         for server in self.servers:
             server.wipe()
+        if self.monitor:
+            # No alert about the store is firing yet when the empty servers return.
+            self.monitor.hold_outage()
         for server in self.servers:
             server.start()
         # The socket would need no token.
@@ -116,6 +135,7 @@ class Drill:
         if HAS_BUNDLES:
             status = "sudo tidings store status"
             until("no empty store is created", lambda: all("not allowed by n1, n2, n3" in it.run(status, check=False) for it in self.servers))
+            self.monitor.await_alerts("TidingsStoreUnavailable", minutes=1)
             for server in self.servers:
                 server.run(secured.documented("bundles.md", "sudo touch"))
             self.await_redundancy()
@@ -129,14 +149,14 @@ class Drill:
         for host in self.servers + self.clients:
             until("the data is back", lambda host=host: host.call("GET", "kv/hello?raw", self.root) == (200, "world"))
             until("lookups work", lambda host=host: host.instances(self.web) == (1, 1))
+        if self.monitor:
+            self.monitor.await_quiet()
 
 
 def main(site: Cluster) -> None:
     drill = Drill(site)
     drill.lose_quorum()
-    for server in drill.servers:
-        server.wipe()
-    drill.restart_clients_and_discover()
+    drill.lose_all_servers()
 
     results: list[tuple[int, int]] = []
     done = threading.Event()

@@ -3,6 +3,7 @@
 Each host has a loopback address and a directory. Shell functions stand in for systemd and the `tidings` group.
 
 In the mode `bundles`, `tidings init` and `tidings setup` write the configuration, which also has their two tokens.
+Prometheus then watches the cluster, and `monitor.py` compares its alerts with what the clients see.
 """
 
 import contextlib
@@ -18,6 +19,7 @@ from pathlib import Path
 from typing import Any
 
 from hosts import Cluster, call, instances, run, until
+from monitor import Monitor
 
 IS_CONSUL = sys.argv[2] == "consul"
 HAS_BUNDLES = sys.argv[2] == "bundles"
@@ -153,6 +155,7 @@ class SecuredCluster:
     def __init__(self, site: Cluster) -> None:
         self.site, self.dns_token, self.count = site, DNS_TOKEN, 0
         self.hosts: list[Host] = []
+        self.monitor: Monitor | None = None
         create_ca(site)
         for is_server in [True] * 3 + [False] * 3:
             self.add_host(is_server).start()
@@ -171,6 +174,9 @@ class SecuredCluster:
         self.lookups: list[tuple[int, int]] = []
         self.may_fail = False
         threading.Thread(target=self.look_up, daemon=True).start()
+        if HAS_BUNDLES:
+            self.monitor = Monitor(site, self.reader.ip)
+            self.monitor.watch("lookups", lambda: -1 not in instances(self.reader.ip, self.web_token))
 
     @property
     def servers(self) -> list[Host]:
@@ -202,8 +208,12 @@ class SecuredCluster:
         self.reader.run(command)
         for host in self.hosts:
             host.setup()
+        if self.monitor:
+            self.monitor.prometheus.update()
 
     def lose(self, *hosts: Host) -> None:
+        if self.monitor:
+            self.monitor.has_fault = True
         for host in hosts:
             host.run("systemctl kill")
             self.hosts.remove(host)
@@ -232,6 +242,8 @@ class SecuredCluster:
             self.await_lookups(host)
             until("the data is there", lambda host=host: host.call("GET", "kv/hello?raw", self.secret()) == (200, "world"))
             until(f"doctor on {host.name} finds nothing", lambda host=host: is_healthy(host))
+        if self.monitor:
+            self.monitor.await_quiet()
 
     def assert_reported(self, trouble: str, member: Host | None = None) -> None:
         """Checks that `doctor` on every other host reports a problem that has already begun."""
@@ -239,6 +251,9 @@ class SecuredCluster:
             findings = host.doctor()["findings"]
             matches = (it for it in findings if re.fullmatch(trouble, it["trouble"]))
             assert any(not member or member.name in it["members"] for it in matches), (host.name, trouble, findings)
+        # The job from `init` scrapes only servers, so it cannot see a fault of one client. `alerts.py` covers those.
+        if self.monitor and (not member or member.is_server):
+            self.monitor.hold_outage()
 
     def look_up(self) -> None:
         while not threading.Event().wait(0.1):
