@@ -56,7 +56,9 @@ fn a_comment_in_consuls_json_is_named_wherever_it_is() {
     let site = Site::new();
     for text in ["// note\n{}", "/* note */ {}", "# note\n{}", "{\n// note\n}", "{} // note"] {
         site.write("consul.json", text);
-        let validate = site.shell("consul validate consul.json").merged();
-        validate.fails_with(1).stdout_has("JSON does not allow comments");
+        for line in ["validate consul.json", "migrate config -data-dir=data -config-file=consul.json"] {
+            let command = site.shell(&format!("consul {line}")).merged();
+            command.fails_with(1).stdout_has("JSON does not allow comments");
+        }
     }
 }
