@@ -130,7 +130,7 @@ def store_fills_up(it: SecuredCluster) -> None:
 
 
 def faults_of_one_client(it: SecuredCluster) -> None:
-    """Needs a job that scrapes every agent."""
+    """Adds a job that scrapes every agent. The job stays, so this drill must be the last."""
     job = {"job_name": "production", "authorization": {"credentials_file": "tidings-token"},
            "static_configs": [{"targets": [f"{host.ip}:8500" for host in it.hosts]}]}
     it.monitor.jobs.add("production")
