@@ -491,6 +491,46 @@ tests:
         eval_time: 6m
         exp_samples: [{ labels: '{instance="broken"}', value: 1 }]
 
+  - name: a member that keeps failing is critical until a server says otherwise
+    interval: 1m
+    input_series:
+      - { series: 'tidings_serf_members{job="lasting", instance="a"}', values: "1x12" }
+      - { series: 'tidings_cluster_members_failing{job="lasting", instance="a"}', values: "0 1x4 stale _x3 0x3" }
+      - { series: 'tidings_cluster_members_failing{job="brief", instance="a"}', values: "0 1 0 1 1 0x8" }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="TidingsMembersFailing", alertstate="firing"})
+        eval_time: 5m
+        exp_samples: [{ labels: '{job="lasting"}', value: 1 }]
+      - expr: count by (job) (ALERTS{alertname="TidingsMembersFailing", alertstate="firing"})
+        eval_time: 9m
+        exp_samples: [{ labels: '{job="lasting"}', value: 1 }]
+      - { expr: 'ALERTS{alertname="TidingsMembersFailing"}', eval_time: 12m, exp_samples: [] }
+
+  - name: errors from before an agent's restart cause no alert after it
+    interval: 15s
+    input_series:
+      - { series: 'tidings_serf_members{job="j", instance="a"}', values: "1x60" }
+      - { series: 'tidings_http_requests{job="j", instance="a", route="/v1/kv/*", status="500"}', values: "_x20 1 5 9 13 17 stale" }
+      - { series: 'tidings_cluster_members_failing{job="j", instance="a"}', values: "0x20 1x3 stale" }
+    promql_expr_test:
+      - { expr: 'count_over_time(ALERTS{severity="critical"}[15m])', eval_time: 15m, exp_samples: [] }
+
+  - name: an unavailable service that loses its last instance stays unavailable
+    interval: 1m
+    input_series:
+      - { series: 'tidings_serf_members{job="j", instance="a"}', values: "1x15" }
+      - { series: 'tidings_catalog_service_down{job="j", instance="a"}', values: "0x15" }
+      - { series: 'tidings_catalog_service_down{job="j", instance="a", service="web"}', values: "1x4 stale" }
+      - { series: 'tidings_catalog_service_down{job="j", instance="a", service="repaired"}', values: "1x4 stale" }
+      - { series: 'tidings_catalog_service_down{job="j", instance="a", service="retired"}', values: "_x4 1 stale" }
+      - { series: 'tidings_catalog_service_vanished{job="j", instance="a", service="web"}', values: "_x5 1x5 stale" }
+      - { series: 'tidings_catalog_service_vanished{job="j", instance="a", service="retired"}', values: "_x5 1x10" }
+    promql_expr_test:
+      - expr: count by (service, alertstate) (ALERTS{alertname="TidingsServiceUnavailable"})
+        eval_time: 9m
+        exp_samples: [{ labels: '{service="web", alertstate="firing"}', value: 1 }]
+      - { expr: 'ALERTS{alertname="TidingsServiceUnavailable"}', eval_time: 13m, exp_samples: [] }
+
   - name: a store is full only if a majority cannot write
     interval: 1m
     input_series:

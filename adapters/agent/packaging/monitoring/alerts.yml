@@ -259,7 +259,7 @@ groups:
       - alert: TidingsRequestsFailing
         # A bad request can also get status 500, so any other response on the route counts as proof that it works.
         expr: >-
-          min_over_time(tidings:route_failing[2m]) > 0 and tidings:route_failing offset 2m > 0
+          tidings:route_failing > 0 and min_over_time(tidings:route_failing[2m]) > 0 and tidings:route_failing offset 2m > 0
           or on (job, instance) (tidings:firing{alertname="TidingsRequestsFailing"} > 0 unless on (job, instance) tidings_serf_members)
         for: 1m
         labels:
@@ -268,6 +268,19 @@ groups:
           summary: "{{ $labels.instance }} fails all requests for {{ $labels.route }}"
           description: >-
             Run `tidings doctor` on that host, or read its log.
+
+      - alert: TidingsMembersFailing
+        expr: >-
+          count by (job) (tidings_cluster_members_failing > 0
+          and min_over_time(tidings_cluster_members_failing[2m]) > 0 and tidings_cluster_members_failing offset 2m > 0)
+          or on (job) (tidings:firing{alertname="TidingsMembersFailing"} > 0 unless on (job) max by (job) (tidings_cluster_members_failing) == 0)
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Lookups or store requests keep failing on some members of cluster {{ $labels.job }}"
+          description: >-
+            Run `tidings doctor`, which names the members and the cause.
 
       - alert: TidingsDnsDenied
         expr: >-
@@ -322,6 +335,8 @@ groups:
       - alert: TidingsServiceUnavailable
         expr: >-
           tidings:service_down and tidings:service_down offset 1m
+          or on (job, service) (tidings:firing{alertname="TidingsServiceUnavailable"} > 0
+          and on (job, service) (tidings_catalog_service_vanished > 0))
           or on (job) (tidings:firing{alertname="TidingsServiceUnavailable"} > 0 unless on (job) tidings_serf_members)
         for: 1m
         labels:

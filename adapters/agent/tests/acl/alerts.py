@@ -129,6 +129,21 @@ def store_fills_up(it: SecuredCluster) -> None:
     is_full = False
 
 
+def a_client_that_is_not_scraped_fails(it: SecuredCluster) -> None:
+    """Only the servers can tell Prometheus, whose job is the one from `init`."""
+    it.owner.configure("d0500000-0000-4000-8000-000000000000")
+    is_watched = True
+    it.monitor.watch("lookups on a client", lambda: not is_watched or -1 not in instances(it.owner.ip, it.web_token))
+    it.owner.run("systemctl reload")
+    it.monitor.hold_outage()
+    it.monitor.await_alerts("TidingsMembersFailing", minutes=3)
+    with it.monitor.getting_worse():
+        it.lose(it.owner)
+    it.owner.configure(DNS_TOKEN)
+    revive(it, it.owner)
+    is_watched = False
+
+
 def faults_of_one_client(it: SecuredCluster) -> None:
     """Adds a job that scrapes every agent. The job stays, so this drill must be the last."""
     job = {"job_name": "production", "authorization": {"credentials_file": "tidings-token"},
@@ -154,7 +169,7 @@ def faults_of_one_client(it: SecuredCluster) -> None:
 
 
 DRILLS = [healthy_cluster, one_failure_after_another, targets_vanish_during_an_outage, token_replaced_during_an_outage,
-          certificates_expire, https_certificates_expire, store_fills_up, faults_of_one_client]
+          certificates_expire, https_certificates_expire, store_fills_up, a_client_that_is_not_scraped_fails, faults_of_one_client]
 
 with cluster(sys.argv[1], None) as site:
     secured = SecuredCluster(site)

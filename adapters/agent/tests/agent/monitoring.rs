@@ -22,12 +22,15 @@ fn served() -> BTreeMap<String, (String, String)> {
     create_certificates(dir.path());
     let mut config = settings("require", CA, SERVER);
     config["access"] = json!({"api": true, "enforce": false});
+    config["node_meta"] = json!({"tidings-generation": "1"});
     let alpha = Agent::named("alpha").dir(&dir).dns().data_dir().config(&config);
     let alpha = alpha.flags("-https-addr=127.0.0.1:0 -http-cert-file=tls.crt -http-key-file=tls.key");
     for (store, last) in [("-store", "tidings_store_keys"), ("-store=3", "tidings_store_replica_current")] {
         let agent = alpha.clone().arg(store).start();
         agent.put("/v1/kv/a", "1").until(|response| response.status == 200);
-        let metrics = agent.get("/metrics").until(|response| response.text().contains(last));
+        let metrics = agent.get("/metrics").until(|response| {
+            [last, "tidings_cluster_members_failing"].iter().all(|name| response.text().contains(name))
+        });
         served.extend(described(&metrics.text()));
     }
     served
@@ -206,4 +209,20 @@ fn labels_are_limited_escaped_and_hidden_from_tokens_that_may_not_read_them() {
     let lines: Vec<_> =
         text.lines().filter_map(|line| line.strip_prefix("tidings_catalog_service_down")).collect();
     assert_eq!((lines.len(), lines[0], lines[20]), (21, r#"{service="a\"} 1\\"} 1"#, " 5"));
+}
+
+#[test]
+fn a_service_that_vanishes_while_it_is_down_is_reported_until_it_returns() {
+    let agent = Agent::named("alpha").start();
+    let register = |service| agent.put("/v1/agent/service/register", service).send().ok();
+    register(json!({"Name": "web", "Check": {"TTL": "1h"}}));
+    register(json!({"Name": "retired"}));
+    wait_for_values(&agent, &[(r#"catalog_service_down{service="web"}"#, 1), ("catalog_services", 2)]);
+    for name in ["web", "retired"] {
+        agent.put(&format!("/v1/agent/service/deregister/{name}"), "").send().ok();
+    }
+    wait_for_values(&agent, &[(r#"catalog_service_vanished{service="web"}"#, 1), ("catalog_services", 0)]);
+    assert!(!agent.get("/metrics").send().text().contains(r#"{service="retired"}"#));
+    register(json!({"Name": "web"}));
+    agent.get("/metrics").until(|response| !response.text().contains(r#"{service="web"}"#));
 }

@@ -1,10 +1,12 @@
 //! Changes to a running cluster.
 
+use std::net::SocketAddr;
+
 use serde_json::Value;
 
 use super::Desk;
 use crate::support::wait::until;
-use crate::support::{Command, Process, needs};
+use crate::support::{Command, Http as _, Process, needs};
 
 /// A server in the directory `s` and a client in `h`, which both work. The test needs `MANY_IPS`.
 pub(super) struct Pair {
@@ -38,14 +40,15 @@ impl Pair {
         self.desk.0.shell(&format!("tidings {words} -rpc-addr=$PWD/{dir}/data/rpc.sock"))
     }
 
-    /// A command without a token, as an application on the host in a directory would run it.
-    pub(super) fn on(&self, dir: &str, words: &str) -> Command {
+    fn http(&self, dir: &str) -> String {
         let config = self.desk.read(&format!("{dir}/config/00-cluster.hcl"));
         let line = config.lines().find(|it| it.starts_with("http_addr")).unwrap();
-        self.desk
-            .0
-            .shell(&format!("tidings {words}"))
-            .env("TIDINGS_HTTP_ADDR", line.split('"').nth(1).unwrap())
+        line.split('"').nth(1).unwrap().to_owned()
+    }
+
+    /// A command without a token, as an application on the host in a directory would run it.
+    pub(super) fn on(&self, dir: &str, words: &str) -> Command {
+        self.desk.0.shell(&format!("tidings {words}")).env("TIDINGS_HTTP_ADDR", self.http(dir))
     }
 
     /// Checks that an application on this host can write a key, and look up the nodes.
@@ -122,4 +125,32 @@ fn an_older_copy_of_the_directory_continues_only_by_recovery() {
     desk.script("tidings setup -wait=30s -dir=new c/client.bundle").succeeds();
     ["s", "h", "new"].into_iter().for_each(|host| pair.check_host(host));
     until("every host has its bundle", || desk.0.shell("tidings init -update -require-installed c").works());
+}
+
+#[test]
+fn a_server_reports_a_client_whose_lookups_fail_until_that_client_works_or_is_removed() {
+    needs!(MANY_IPS);
+    let mut pair = Pair::start();
+    let token = pair.desk.read("c/prometheus/tidings-token");
+    let scrape = pair.http("s").parse::<SocketAddr>().unwrap().get("/metrics").token(token.trim());
+    let line = |count| format!("\ntidings_cluster_members_failing {count}\n");
+    let reports = |count| scrape.until(|response| response.text().contains(&line(count)));
+    reports(0);
+    for (text, count) in [
+        ("dns_token = \"unknown-to-this-cluster\"", 1),
+        ("ui = false", 0),
+        ("dns_token = \"unknown-here-as-well\"", 1),
+    ] {
+        pair.desk.0.write("h/config/mine.hcl", text);
+        pair.desk.script("tidings setup -dir=h c/client.bundle").succeeds();
+        reports(count);
+    }
+    let name = format!("host-{}", pair.http("h").split(':').next().unwrap().replace('.', "-"));
+    pair.agents.remove(1).stop("KILL");
+    scrape.until(|response| {
+        assert!(response.text().contains(&line(1)));
+        response.text().contains("\ntidings_serf_members_failed 1\n")
+    });
+    pair.operate(&format!("force-leave {name}")).succeeds();
+    reports(0);
 }

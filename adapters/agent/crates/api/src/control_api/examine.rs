@@ -19,6 +19,8 @@ pub(crate) mod settings;
 pub(crate) mod setup_advice;
 pub mod store;
 mod store_tls;
+pub(crate) mod survey;
+mod vanished;
 mod zones;
 
 use serde::{Deserialize, Serialize};

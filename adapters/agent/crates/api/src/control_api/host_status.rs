@@ -26,7 +26,8 @@ pub struct HostStatus {
 
 pub(super) async fn run(operator: Operator, _: Nothing) -> Result<HostStatus, OperationError> {
     let control = &operator.control;
-    let (is_starting, mut failures) = self_check::try_requests(&operator).await;
+    let check = self_check::try_requests(&operator).await;
+    let (is_starting, mut failures) = (check.is_starting, check.findings);
     let mut join = join::finding(control);
     setup_advice::apply(control, failures.iter_mut().chain(&mut join));
     Ok(HostStatus { is_starting, failures, join, servers: live_servers(control) })

@@ -38,6 +38,8 @@ const SECTIONS: &[(&str, &[Row])] = &[
         ("serf.member.down", Gauge, "members",
             "1 for each failed member, which is named by the label `node`. The unlabeled series counts failed members \
              beyond the first 20, and those that the token may not read"),
+        ("cluster.members.failing", Gauge, "members",
+            "Members that report failing lookups or store requests when this agent asks them. Reported only by servers from `setup`"),
         ("serf.members.left", Gauge, "members", "Members that left and have not yet been reaped"),
         ("serf.member.join", Counter, "changes", "Number of times a member joined or rejoined"),
         ("serf.member.left", Counter, "changes", "Number of times a member left"),
@@ -68,6 +70,9 @@ const SECTIONS: &[(&str, &[Row])] = &[
         ("catalog.service.down", Gauge, "services",
             "1 for each service whose instances are all critical, which is named by the label `service`. The \
              unlabeled series counts unavailable services beyond the first 20, and those that the token may not read"),
+        ("catalog.service.vanished", Gauge, "services",
+            "1 for each service that was unavailable at a scrape in the last 24 hours, and has had no instance since. The \
+             label `service` names the first 20, and the unlabeled series counts the others"),
         ("catalog.instances", Gauge, "instances",
             "Service instances in the catalog, including the instances that Tidings agents register for their own use"),
         ("catalog.instances.critical", Gauge, "instances", "Service instances that have a critical check or are on a failed node"),

@@ -7,6 +7,7 @@ use tidings_agent_access::{Caller, Resource};
 use tidings_agent_runtime::counters;
 use tidings_agent_runtime::counters::family::{self, Family, NAMES_MAX, Reading};
 use tidings_agent_runtime::env;
+use tidings_agent_runtime::util::mutex::lock;
 use tidings_agent_runtime::version::{VERSION, commit};
 use tidings_agent_web::request::Request;
 use tidings_agent_web::response::{Body, Response};
@@ -17,6 +18,7 @@ use tidings_core::registry::check::Health;
 use crate::consul::api::ConsulApi;
 use crate::consul::catalog::is_shown;
 use crate::control_api::examine::catalog::LocalCatalog;
+use crate::control_api::examine::survey;
 
 const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
 
@@ -58,6 +60,8 @@ async fn collect(api: &ConsulApi, caller: &Caller) -> Vec<Family> {
     gauges.extend(handlers.map(|handlers| ("agent.handlers.waiting", handlers.waiting() as u64)));
     let disk = api.operator.as_ref().and_then(|operator| operator.local.disk_problem());
     gauges.push(("agent.disk.failing", u64::from(disk.is_some())));
+    let failing = api.operator.as_ref().and_then(survey::failing_members);
+    gauges.extend(failing.map(|count| ("cluster.members.failing", count as u64)));
     let validity = api.operator.as_ref().and_then(|operator| operator.local.certificates.get()?.validity());
     if let Some(expiry) = validity.map(Validity::expiry) {
         let times = [
@@ -152,7 +156,11 @@ fn catalog_metrics(api: &ConsulApi, caller: &Caller) -> impl Iterator<Item = Fam
         ("catalog.services.unavailable", unavailable.len() as u64),
         ("catalog.instances.critical", critical),
     ];
-    let down =
-        by_name("catalog.service.down", "service", &unavailable, |name| caller.sees(Resource::Service, name));
-    gauges.map(Family::gauge).into_iter().chain([down])
+    let is_visible = |name: &str| caller.sees(Resource::Service, name);
+    let down = by_name("catalog.service.down", "service", &unavailable, is_visible);
+    let vanished = api.operator.as_ref().map(|operator| {
+        let mut known = lock(&operator.local.vanished_services);
+        by_name("catalog.service.vanished", "service", &known.update(&names, &unavailable), is_visible)
+    });
+    gauges.map(Family::gauge).into_iter().chain([down]).chain(vanished)
 }

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use tidings_agent_config::GENERATION_META;
 use tidings_agent_member::control::Control;
 use tidings_core::Status;
+use tidings_core::registry::RegistryView;
 
 use super::finding::Finding;
 use super::node_ids::node_info;
@@ -49,17 +50,23 @@ impl Stamp {
     }
 }
 
+fn stamp_of(registry: &RegistryView, name: &str) -> Option<Stamp> {
+    let meta = &node_info(registry, name)?.meta;
+    Stamp::read(|wanted| meta.iter().find(|(key, _)| &**key == wanted).map(|(_, value)| &**value))
+}
+
+pub(super) fn is_server_from_setup(control: &Control) -> bool {
+    control.backend().is_some()
+        && stamp_of(&control.node().registry(), &control.node().config().name).is_some()
+}
+
 /// The live replicas and spares of the store, with their bundles.
 pub(crate) fn live_servers(control: &Control) -> BTreeMap<String, Option<Stamp>> {
     let (view, registry) = (control.node().view(), control.node().registry());
-    let stamp = |name: &str| {
-        let meta = &node_info(&registry, name)?.meta;
-        Stamp::read(|wanted| meta.iter().find(|(key, _)| &**key == wanted).map(|(_, value)| &**value))
-    };
     let replication = control.store().location().replication;
     let servers = replication.iter().flat_map(|it| it.replicas.iter().chain(&it.spares));
     let live = servers.filter(|name| view.get(name).is_some_and(|it| it.status() == Status::Alive));
-    live.map(|name| (name.clone(), stamp(name))).collect()
+    live.map(|name| (name.clone(), stamp_of(&registry, name))).collect()
 }
 
 /// A removed server gets no further bundle, so it stays at a generation from before its removal.

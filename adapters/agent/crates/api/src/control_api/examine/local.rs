@@ -21,6 +21,8 @@ use super::access;
 use super::finding::{Finding, abridged};
 use super::recent::Recent;
 use super::results::{Results, SelfCheck};
+use super::survey::Survey;
+use super::vanished::VanishedServices;
 use crate::control_api::stats::Sections;
 
 /// What the last successful reload did not apply.
@@ -68,6 +70,8 @@ pub struct LocalState {
     pub(crate) consul_stats: OnceLock<Box<dyn Fn() -> Sections + Send + Sync>>,
     pub(super) self_check: Recent<SelfCheck>,
     pub(super) member_checks: Recent<Results>,
+    pub(super) survey: Survey,
+    pub(crate) vanished_services: Mutex<VanishedServices>,
 }
 
 impl LocalState {

@@ -31,18 +31,22 @@ const FINDINGS_MAX: usize = 32;
 pub(super) async fn check_all(operator: &Operator) -> Results {
     let check = async {
         let (own, mut results) =
-            tokio::join!(self_check::read_store(operator), ask_all(operator.control.node()));
+            tokio::join!(self_check::read_store(operator), ask_some(operator.control.node(), |_| true));
         results.insert(operator.control.node().config().name.clone(), Ok(own));
         Arc::new(results)
     };
     operator.local.member_checks.get_or(Duration::ZERO, task::boxed(check)).await
 }
 
-async fn ask_all(node: &Handle) -> BTreeMap<String, Result<SelfCheck, Unchecked>> {
+/// Asks the other live members whose names are selected.
+pub(super) async fn ask_some(
+    node: &Handle,
+    is_selected: impl Fn(&str) -> bool,
+) -> BTreeMap<String, Result<SelfCheck, Unchecked>> {
     let (end, mut results, mut waiting) = (Instant::now() + TIMEOUT, BTreeMap::new(), Vec::new());
-    for member in
-        node.view().iter().filter(|it| it.status() == Status::Alive && it.name() != node.config().name)
-    {
+    for member in node.view().iter().filter(|it| {
+        it.status() == Status::Alive && it.name() != node.config().name && is_selected(it.name())
+    }) {
         let can_ask = member.identity().takes_requests();
         waiting.extend(can_ask.then(|| member.name().to_owned()));
         results.insert(

@@ -9,10 +9,10 @@ use super::finding::Finding;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct SelfCheck {
-    pub(super) findings: Vec<Finding>,
+pub(crate) struct SelfCheck {
+    pub(crate) findings: Vec<Finding>,
     /// The agent could not try a lookup or a read yet.
-    pub(super) is_starting: bool,
+    pub(crate) is_starting: bool,
     /// `dns_config.zone_key`, if the agent serves DNS.
     pub(super) zone_key: Option<String>,
 }

@@ -41,13 +41,13 @@ async fn run(operator: &Operator) -> SelfCheck {
     check
 }
 
-/// Whether the agent is still starting, and why its clients' requests fail.
-pub(crate) async fn try_requests(operator: &Operator) -> (bool, Vec<Finding>) {
-    let SelfCheck { is_starting, mut findings, .. } = read_store(operator).await;
-    if !is_starting {
-        findings.extend(access::dns(&operator.control, &operator.local));
+/// Finds only why the requests of this agent's clients fail.
+pub(crate) async fn try_requests(operator: &Operator) -> SelfCheck {
+    let mut check = read_store(operator).await;
+    if !check.is_starting {
+        check.findings.extend(access::dns(&operator.control, &operator.local));
     }
-    (is_starting, findings)
+    check
 }
 
 pub(super) async fn read_store(Operator { control, local, .. }: &Operator) -> SelfCheck {

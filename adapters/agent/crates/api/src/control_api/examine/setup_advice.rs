@@ -20,9 +20,8 @@ const RENEW_HTTPS: &str =
 const OFFLINE: &str = "If `init` cannot connect, add -offline.";
 const OWN_HTTPS: &str =
     "If you have set `http_cert_file` yourself, renew that certificate and reload instead.";
-const SERVERS: &str = "The bundles set -store, so do not change it. Add or remove a server with `tidings init \
-                       -add-server` or `-remove-server` and `tidings setup`. To take an unwanted store out of the \
-                       cluster, stop its agent.";
+const SERVERS: &str =
+    "With bundles, leave -store as it is, and add or remove servers with `tidings init` and `tidings setup`.";
 
 /// Rewrites the advice if this agent is from `setup`. Findings that are only about hosts that were set up by hand keep theirs.
 pub(crate) fn apply<'a>(control: &Control, findings: impl IntoIterator<Item = &'a mut Finding>) {
@@ -71,7 +70,7 @@ fn advice(Finding { trouble, seen, advice: usual, .. }: &Finding, is_ca_due: boo
             )
         }
         "address" => format!("{usual} After a change of address, run `tidings setup` again."),
-        _ if trouble == "store-degraded" || mentions(" -store") => format!("{usual} {SERVERS}"),
+        _ if mentions(" -store") => format!("{usual} {SERVERS}"),
         _ => return None,
     })
 }
