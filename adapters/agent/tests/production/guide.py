@@ -94,6 +94,11 @@ class Guide:
             assert expected in printed and "Warning" not in printed, printed
         until("no host lags", lambda: self.operate(documented("-require-installed")))
 
+    def prune(self) -> None:
+        """A host that has left counts as lagging when tokens or the CA are replaced."""
+        for line in self.operate("tidings members -status=left").splitlines():
+            self.operate(f"tidings force-leave -prune {line.split()[0]}")
+
     def add(self, number: int, flags: str = "") -> str:
         self.hosts[number] = Host(number)
         return self.hosts[number].setup(flags=flags)
@@ -169,6 +174,13 @@ class Guide:
         host.fails(write, "Permission denied")
         assert "canary" not in host.run("tidings members -name=host12")
 
+    def duplicate_hostname(self) -> None:
+        """`doctor` reports the conflict for minutes afterward, so this step is the last."""
+        twin = Host(16)
+        twin.run(f"hostname {self.servers[0].name}")
+        twin.fails("tidings setup -wait=30s cluster/client.bundle", "hostname is unique")
+        twin.lose()
+
     def monitoring(self) -> None:
         self.laptop.run("echo prometheus:x:950: >> /etc/group; mkdir /etc/prometheus; cd cluster\n" + documented("-g prometheus")
                         + "cp prometheus/tidings.yml /etc/prometheus/prometheus.yml")
@@ -227,6 +239,7 @@ class Guide:
             assert before != self.operate(served)
 
     def replace_ca(self) -> None:
+        self.prune()
         for stage in documented("-replace-ca=install").splitlines():
             self.operate(stage)
             self.deploy()
@@ -245,12 +258,20 @@ class Guide:
 
     def grow_and_shrink(self) -> None:
         self.operate("tidings init -add-server=10.0.0.5 -add-server=10.0.0.12 cluster")
-        self.add(5)
+        self.hosts[5] = Host(5)
+        self.hosts[5].run("rm -rf /var/backups; umask 027; tidings setup cluster/10.0.0.5.bundle")
+        self.hosts[5].run("sudo -u tidings test -w /var/backups/tidings")
         promoted = self.hosts[12]
         session = promoted.run("tidings session create -token-file=web.token").strip()
         promoted.run(f"tidings kv put -token-file=web.token -acquire -session={session} web/promoted value")
         self.start_lock(promoted)
-        assert "becomes a server" in promoted.setup()
+        # The first run dies between its files and its restart.
+        promoted.run("""printf '%s\\n' '#!/bin/sh' '[ "$1" != restart ] && exec /usr/bin/systemctl "$@"' > /var/tmp/systemctl""")
+        promoted.run("chmod +x /var/tmp/systemctl")
+        command = "tidings setup cluster/10.0.0.12.bundle"
+        assert "because it becomes a server" in promoted.run(command.replace("setup", "setup -dry-run"))
+        promoted.fails(f"PATH=/var/tmp:$PATH {command}", "`systemctl restart tidings` failed")
+        assert "Restarted the agent" in promoted.setup()
         self.deploy()
         self.await_voters(5)
         assert session in self.operate("tidings kv get -detailed web/promoted")
@@ -283,8 +304,19 @@ class Guide:
         self.deploy()
 
     def older_copy(self) -> None:
+        self.prune()
         self.operate("cp -a cluster older; tidings init -replace-tokens cluster")
         self.deploy()
+        # A launch template still has the previous bundle.
+        late = Host(15)
+        for flags in "-wait=1m", "":
+            late.fails(f"tidings setup {flags} older/client.bundle", "stopped and disabled")
+            late.run("! systemctl is-active tidings && ! systemctl is-enabled tidings")
+        late.setup(flags="-wait=1m")
+        late.rejects("older/operator.token")
+        late.run("tidings leave")
+        late.lose()
+        self.prune()
         # The copy overtakes the hosts' generation, and still has the replaced token.
         for _ in range(3):
             self.laptop.run("tidings init -offline -renew older")
@@ -404,6 +436,7 @@ class Guide:
             self.await_voters(3)
             until("doctor finds nothing", lambda: self.operate("tidings doctor"))
             self.check_applications(step.__name__)
+        self.duplicate_hostname()
 
 
 if __name__ == "__main__":

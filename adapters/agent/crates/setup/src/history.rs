@@ -52,6 +52,11 @@ impl History {
         generation <= self.untracked
     }
 
+    /// Whether the latest generation has replaced the tokens or stopped trusting a CA.
+    pub(crate) fn has_just_retired_secret(&self) -> bool {
+        self.requires.as_deref() == Some(self.id())
+    }
+
     pub(crate) fn push(&mut self, id: String, retires_secret: bool) {
         if retires_secret {
             self.requires = Some(id.clone());

@@ -1,4 +1,4 @@
-//! `store recover`: turns a surviving replica into a single store (`adapters/agent/docs/replicated-store.md#recovery`).
+//! `store recover`: turns a surviving replica into a single store (`adapters/agent/docs/recovery.md#recover-from-one-replica`).
 
 use std::io::{self, BufRead as _, Read as _};
 use std::path::PathBuf;

@@ -167,6 +167,21 @@ fn init_can_fail_until_every_host_has_its_bundle() {
 }
 
 #[test]
+fn a_host_that_has_left_counts_as_lagging_after_a_replacement_of_the_tokens() {
+    needs!(MANY_IPS);
+    let pair = Pair::start();
+    let require = pair.desk.0.shell("tidings init -update -require-installed c");
+    pair.rpc("h", "leave").succeeds();
+    pair.desk.script("tidings init -renew c; tidings setup -dir=s server").succeeds();
+    until("the server has its bundle", || require.run().is_success());
+    pair.desk.script("tidings init -replace-tokens c; tidings setup -dir=s server").succeeds();
+    until("the host that has left is named", || require.fails_with(1).stderr.contains("force-leave -prune"));
+    let left = pair.rpc("s", "members -status=left").succeeds().stdout;
+    pair.operate(&format!("force-leave -prune {}", left.split(' ').next().unwrap())).succeeds();
+    until("no host lags", || require.run().is_success());
+}
+
+#[test]
 fn doctor_names_a_server_that_the_bundles_no_longer_list() {
     needs!(MANY_IPS);
     let (pair, ip) = (Pair::start(), own_ip());

@@ -97,7 +97,7 @@ fn the_printed_commands_work_for_a_directory_that_looks_like_a_flag() {
         own_ip()
     );
     let printed = desk.script(&script).succeeds().stdout;
-    let command = |start: &str| &printed[printed.rfind(start).unwrap()..].lines().next().unwrap()[..];
+    let command = |start: &str| printed[printed.rfind(start).unwrap()..].lines().next().unwrap();
     desk.script(command("tidings setup")).succeeds();
     desk.script(&command("tidings init").replace("init", "init -offline")).succeeds();
     desk.script(&command("source").replace("source", ".")).succeeds();

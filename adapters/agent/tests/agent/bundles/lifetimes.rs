@@ -3,6 +3,8 @@
 use std::path::Path;
 
 use chrono::Utc;
+use serde_json::Value;
+use tidings_agent_command::certificates::NewCa;
 use tidings_agent_web::tls::Validity;
 use tidings_net::tls::certificates_in;
 
@@ -66,4 +68,27 @@ fn a_cluster_from_0_6_0_gets_the_lifetimes_that_its_ca_allows() {
     let [ca, store, https] = days(&desk, "c/127.0.0.1.bundle").map(Option::unwrap);
     assert!(ca <= 1825 && (ca - 1..=ca).contains(&store) && https == store.min(824), "{ca} {store} {https}");
     desk.script("tidings setup -dir=h c/client.bundle").succeeds().stdout_has("Installed generation 3");
+}
+
+#[test]
+fn an_expired_ca_is_replaced_in_one_step() {
+    needs!(MANY_IPS);
+    for before in [":", "tidings init -offline -replace-ca=install c"] {
+        let (desk, _) = Desk::with_cluster();
+        desk.script(&format!("tidings setup -dir=h server; {before}")).succeeds();
+        let expired =
+            NewCa { common_name: None, days: 0, permitted: Vec::new(), uri: None }.create().unwrap();
+        let ca = desk.content("c/cluster.json")["ca"]["certificate"].to_string();
+        desk.edit("c/cluster.json", &ca, &Value::from(expired.certificate).to_string());
+        desk.script("mv edited c/cluster.json; tidings init -offline -update c")
+            .succeeds()
+            .stdout_has("the CA has expired");
+        desk.rejects("init -offline -renew c", "-replace-ca=install");
+        let printed = desk
+            .script("tidings init -offline -replace-ca=install c; tidings setup -dir=h server")
+            .succeeds()
+            .stdout;
+        assert!(!printed.contains("continue with") && printed.contains("Give the new ca.pem"), "{printed}");
+        assert_eq!(days(&desk, "server"), [3653, 3652, 824].map(Some));
+    }
 }

@@ -51,6 +51,15 @@ pub(super) fn validity(issued: &Issued) -> Option<Validity> {
     Validity::of(&issued.chain().ok()?)
 }
 
+pub(super) fn has_expired(issued: &Issued) -> bool {
+    validity(issued).is_none_or(|it| it.not_after <= env::now())
+}
+
+/// Whether the agents warn about this certificate.
+pub(super) fn is_due(issued: &Issued) -> bool {
+    validity(issued).is_none_or(|it| it.expiry().renew_by <= env::now())
+}
+
 /// Whole days until a certificate expires.
 pub(super) fn days_left(issued: &Issued) -> i64 {
     validity(issued).map_or(0, |it| (it.not_after - env::now()).num_days())

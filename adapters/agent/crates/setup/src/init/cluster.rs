@@ -10,7 +10,7 @@ use tidings_agent_command::terminal::{Context as _, Failure};
 use tidings_agent_config::generate_key;
 use tidings_agent_runtime::util::{unix_time, uuid};
 
-use super::certificates::{HTTPS_DAYS_MAX, Lifetimes, issue, new_ca};
+use super::certificates::{HTTPS_DAYS_MAX, Lifetimes, days_left, has_expired, issue, new_ca};
 use crate::address::Address;
 use crate::bundle::{Bundle, CA, HTTPS_IDENTITY, IDENTITY, RETIRED_MAX, SERVERS_MAX};
 use crate::document::{Document, DocumentError};
@@ -242,6 +242,12 @@ impl Cluster {
     pub(super) fn replace_ca(&mut self, stage: Stage) -> Result<(), Failure> {
         let generation = self.next_generation()?;
         match (stage, &mut self.replacement) {
+            // The stages keep the old certificates working. Those no longer do, and no host would install them.
+            (Stage::Install | Stage::Use, replacement) if has_expired(&self.ca) => {
+                let installed = replacement.take().map(|it| it.other_ca).filter(|ca| days_left(ca) > 0);
+                self.ca = installed.map_or_else(|| new_ca(self.lifetimes), Ok)?;
+                self.renew()?;
+            }
             (_, Some(current)) if current.stage == stage => {}
             (Stage::Install, None) => {
                 self.replacement = Some(Replacement { stage, generation, other_ca: new_ca(self.lifetimes)? })

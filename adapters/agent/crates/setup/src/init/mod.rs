@@ -25,6 +25,7 @@ use crate::bundle::is_datacenter;
 use crate::document::Document as _;
 use crate::error;
 use crate::files::{self, Access};
+use crate::history::History;
 
 #[derive(Debug, Parser)]
 #[command(
@@ -229,9 +230,16 @@ fn require_installed(
     terminal: &mut Terminal<'_>,
 ) -> Result<(), Failure> {
     running.warn_of_unchecked_hosts("the generation", terminal);
-    match &running.lag(cluster)[..] {
-        [] => terminal.line("Every member with a bundle has the current one."),
-        lag => Err(error(format_args!(
+    let has_retired_secret = cluster.history.as_ref().is_some_and(History::has_just_retired_secret);
+    match (&running.lag(cluster)[..], running.left_hosts()) {
+        // Hosts leave all the time, so they count only when it matters.
+        ([], Some(hosts)) if has_retired_secret => Err(error(format_args!(
+            "generation {} replaces the tokens or the CA, and hosts that have left may still have the old ones: {hosts}. Run \
+             `tidings setup` there, or remove those that will not return with `tidings force-leave -prune`",
+            cluster.generation
+        ))),
+        ([], _) => terminal.line("Every member with a bundle has the current one."),
+        (lag, _) => Err(error(format_args!(
             "{}. Run `tidings setup` with the current bundles, or remove hosts that are gone with `tidings force-leave`",
             lag.join(", and ")
         ))),

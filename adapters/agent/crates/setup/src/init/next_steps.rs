@@ -3,9 +3,8 @@
 use std::path::Path;
 
 use tidings_agent_command::terminal::{Failure, Terminal};
-use tidings_agent_runtime::env;
 
-use super::certificates::{days_left, validity};
+use super::certificates::{days_left, has_expired, is_due, validity};
 use super::cluster::Cluster;
 use crate::bundle::CLIENT_BUNDLE;
 use crate::shell_word;
@@ -32,11 +31,15 @@ pub(super) fn after_change(
     name: &str,
     terminal: &mut Terminal<'_>,
 ) -> Result<(), Failure> {
-    if validity(&new.ca).is_none_or(|it| env::now() >= it.expiry().renew_by) {
+    if has_expired(&new.ca) {
+        terminal.warn("the CA has expired, and all certificates with it. Use -replace-ca=install, which replaces it in one step");
+    } else if is_due(&new.ca) {
         terminal.warn(format_args!(
             "the CA expires in {} days, and all certificates with it. Use -replace-ca",
-            days_left(&new.ca).max(0)
+            days_left(&new.ca)
         ));
+    } else if new.servers.values().chain([&new.client]).any(is_due) {
+        terminal.warn("the store's certificates have expired, or will soon. Use -renew");
     }
     if new.servers.len() < new.voters.into() {
         terminal.warn(format_args!(
@@ -52,7 +55,12 @@ pub(super) fn after_change(
     terminal.line(format_args!("Wrote generation {} of the bundles{with_key}.", new.generation))?;
     if old.history.is_none() {
         terminal
-            .line("The bundles now have format 2. Upgrade hosts that run 0.6.0 before you install them.")?;
+            .line("All bundles now have format 2. Upgrade hosts that run 0.6.0 before you install them.")?;
+        if new.client == old.client {
+            terminal.line(
+                "The store's certificates still last a year. With -renew, they last as long as the CA.",
+            )?;
+        }
     }
     if new.client != old.client || new.https.iter().any(|(server, it)| old.https.get(server) != Some(it)) {
         print_expiry(new, terminal)?;

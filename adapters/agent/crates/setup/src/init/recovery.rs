@@ -54,6 +54,9 @@ pub(super) fn continue_from(
              -add-server and -remove-server before you install the bundles",
         ),
     }
+    if cluster.lifetimes.is_default() {
+        terminal.warn("this copy has the default lifetimes. If you chose shorter ones after it was made, run `tidings init -offline -renew -cert-days=DAYS` before you install the bundles");
+    }
     cluster.renew()
 }
 
@@ -91,7 +94,7 @@ fn keep_or_replace_ca(
             (cluster.ca, cluster.replacement) = (new_ca(cluster.lifetimes)?, None);
             terminal.warn(
                 "this copy cannot sign with the hosts' CA, so the bundles have a new one. Install them on all servers at \
-                 once, and then on the clients. Lookups go on, but a host cannot use the store until then",
+                 once, and then on the clients. Lookups go on, but a host cannot use the store until then, and warns that it cannot verify the servers",
             );
         }
     }

@@ -209,10 +209,16 @@ impl Running {
         Ok(())
     }
 
+    /// Nobody knows which bundle these have.
+    pub(super) fn left_hosts(&self) -> Option<String> {
+        listed(&Vec::from_iter(self.left.members.iter().map(|it| &*it.name)))
+    }
+
     pub(super) fn warn_of_unchecked_hosts(&self, what: &str, terminal: &mut Terminal<'_>) {
-        if let Some(hosts) = listed(&Vec::from_iter(self.left.members.iter().map(|it| &*it.name))) {
+        if let Some(hosts) = self.left_hosts() {
             terminal.warn(format_args!(
-                "these hosts have left, and need the latest bundle to use the store if they return: {hosts}"
+                "these hosts have left. If they return without the latest bundle, they may be unable to use the store, and may \
+                 accept replaced tokens: {hosts}"
             ));
         }
         if let Some(hosts) = hosts(&self.nodes, |it| it.is_none()) {

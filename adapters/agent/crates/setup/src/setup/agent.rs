@@ -3,12 +3,11 @@
 use std::time::Duration;
 
 use serde::de::DeserializeOwned;
-use serde_json::json;
 use tidings_agent_api::control_api::reload::ReloadStatus;
 use tidings_agent_command::connection::client::Client;
-use tidings_agent_command::connection::rpc::operate;
 use tidings_agent_command::terminal::{Context as _, Failure};
 use tidings_agent_member::persist::data_dir::DataDir;
+use tidings_client::Error;
 use tidings_client::protocol::Member;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -18,6 +17,7 @@ use crate::files::failed;
 
 /// Time for an agent to open its socket. A replica reads its store only after that.
 const START_TIME: Duration = Duration::from_secs(30);
+const FILES_TIME: Duration = Duration::from_secs(3);
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(super) struct Agent(pub(super) Client);
@@ -59,7 +59,7 @@ pub(super) async fn live_peers(layout: &Layout) -> Result<usize, Failure> {
 }
 
 impl Agent {
-    pub(super) async fn try_connect(layout: &Layout) -> Result<Agent, tidings_client::Error> {
+    pub(super) async fn try_connect(layout: &Layout) -> Result<Agent, Error> {
         let socket = format!("unix://{}", layout.socket().display());
         Ok(Agent(Client::Rpc(tidings_client::Client::connect(&socket, Some("")).await?)))
     }
@@ -76,8 +76,10 @@ impl Agent {
         }
     }
 
-    pub(super) async fn try_call<T: DeserializeOwned>(&self, operation: &str) -> Result<T, String> {
-        operate(&self.0, operation, &json!({})).await
+    pub(super) async fn try_call<T: DeserializeOwned>(&self, operation: &str) -> Result<T, Error> {
+        let response = self.0.call(operation, "{}").await?;
+        serde_json::from_slice(&response)
+            .map_err(|why| Error::Agent(format!("its response is invalid: {why}")))
     }
 
     pub(super) async fn call<T: DeserializeOwned>(&self, operation: &str) -> Result<T, Failure> {
@@ -86,7 +88,15 @@ impl Agent {
     }
 
     pub(super) async fn reload_status(&self) -> Result<ReloadStatus, Failure> {
-        self.call("reload-status").await
+        // An agent that is starting knows its files a moment after it opens its socket.
+        let started = Instant::now();
+        loop {
+            let status: ReloadStatus = self.call("reload-status").await?;
+            if status.has_changed_files.is_some() || started.elapsed() > FILES_TIME {
+                return Ok(status);
+            }
+            sleep(POLL_INTERVAL).await;
+        }
     }
 
     /// Includes this agent.

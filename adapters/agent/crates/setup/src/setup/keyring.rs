@@ -1,13 +1,15 @@
 //! Decides whether a host gets the bundle's gossip key. The agent updates its keyring during a rotation, so the keyring is
 //! usually as new as the bundle, or newer.
 
+use std::os::unix::fs::MetadataExt as _;
+
 use tidings_agent_command::terminal::{Failure, Terminal};
 use tidings_agent_config::read_intact_keyring;
 
 use super::layout::Layout;
 use crate::bundle::Bundle;
-use crate::error;
 use crate::files::digest;
+use crate::{error, shell_word};
 
 /// Why the keyring has to be written.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -36,6 +38,13 @@ impl NewKeyring {
                 path.display()
             ))
         })?;
+        if path.metadata().is_ok_and(|it| it.mode() & 0o077 != 0) {
+            // This only warns, because the agent owns the file, and may be replacing it.
+            terminal.warn(format_args!(
+                "other users may be able to read the gossip key. Run: chmod 600 {}",
+                shell_word(path.display())
+            ));
+        }
         let is_retired = |key: &String| bundle.retired_gossip_keys.contains(&digest(key));
         if is_retired(&keys[0]) && is_new_bundle {
             return Ok(Some(NewKeyring::Retired));

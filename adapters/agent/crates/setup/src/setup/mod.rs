@@ -32,10 +32,11 @@ use self::layout::Layout;
 use self::plan::{Plan, make_config_dir};
 use self::report::Patience;
 use self::systemd::{Unit, systemctl};
+use self::wait::OutdatedBundle;
 use crate::bundle::Bundle;
 use crate::document::{Document as _, DocumentError};
 use crate::files::{self, failed};
-use crate::shell_word;
+use crate::{error, shell_word};
 
 /// Time for the reload, and for the report. RPC has no timeout of its own.
 const AGENT_TIME: Duration = Duration::from_secs(120);
@@ -82,13 +83,37 @@ pub async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8, Failur
         return preview(&bundle, &layout, unit, terminal).await.map(|()| 0);
     }
     let action = install(&bundle, &layout, unit, terminal).await?;
-    let patience = match (flags.wait, action) {
-        (Some(limit), _) => wait::until_working(&bundle, &layout, limit).await.map(|()| Patience::None)?,
-        (None, Action::PrintCommand) => return Ok(0),
+    let result = verify(&bundle, &layout, action, flags.wait, terminal).await;
+    if action == Action::Start && unit.is_some_and(|it| !it.is_enabled) {
+        stop_if_outdated(&bundle, &layout).await?;
+    }
+    result.map(|()| 0)
+}
+
+/// Waits as far as asked, and prints what works.
+async fn verify(
+    bundle: &Bundle,
+    layout: &Layout,
+    action: Action,
+    wait: Option<Duration>,
+    terminal: &mut Terminal<'_>,
+) -> Result<(), Failure> {
+    let patience = match (wait, action) {
+        (Some(limit), _) => wait::until_working(bundle, layout, limit).await.map(|()| Patience::None)?,
+        (None, Action::PrintCommand) => return Ok(()),
         (None, Action::Reload | Action::ReloadIfChanged) => Patience::RunningAgent,
         (None, _) => Patience::NewAgent,
     };
-    in_time(&layout, report::print(&bundle, &layout, patience, terminal)).await.map(|()| 0)
+    in_time(layout, report::print(bundle, layout, patience, terminal)).await
+}
+
+/// A replaced token could control the whole cluster through a new host. Nothing depends on that host yet.
+async fn stop_if_outdated(bundle: &Bundle, layout: &Layout) -> Result<(), Failure> {
+    let ask = async { Agent::try_connect(layout).await.ok()?.try_call("self-check").await.ok() };
+    let status = timeout(AGENT_TIME, ask).await.ok().flatten();
+    let Some(outdated) = status.and_then(|it| OutdatedBundle::find(bundle, &it)) else { return Ok(()) };
+    systemctl(&["disable", "--now"]).await?;
+    Err(error(format_args!("the new agent was stopped and disabled, because {outdated}")))
 }
 
 async fn in_time<T>(layout: &Layout, work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
@@ -218,8 +243,8 @@ async fn has_changed_files(agent: &Agent, terminal: &mut Terminal<'_>) -> Result
     warnings.iter().for_each(|warning| terminal.warn(warning));
     if has_changed_files.is_none() {
         terminal.warn(
-            "the agent does not say whether it has loaded the current files, so it was not reloaded. If Tidings was upgraded, \
-             restart the agent",
+            "the agent does not say whether it has loaded the current files, so it was not reloaded. Unless it has just \
+             started, it runs an earlier version of Tidings, and needs a restart",
         );
     }
     Ok(false)

@@ -12,20 +12,37 @@ use crate::error;
 
 /// A start waits for the network, for which systemd allows two minutes.
 const TIME_MAX: Duration = Duration::from_secs(180);
+/// Log lines that are searched for problems, and problems that are quoted.
+const LINES_READ: &str = "--lines=100";
+const LINES_QUOTED: usize = 3;
+
+/// Runs one of systemd's programs, and returns its output or why it failed.
+async fn run(program: &str, words: &[&str]) -> Result<String, String> {
+    let mut command = Command::new(program);
+    command.args(words).stdin(Stdio::null()).kill_on_drop(true);
+    match timeout(TIME_MAX, command.output()).await {
+        Ok(Ok(output)) if output.status.success() => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
+        Ok(Ok(output)) => Err(String::from_utf8_lossy(&output.stderr).trim().to_owned()),
+        Ok(Err(error)) => Err(reason(&error)),
+        Err(_) => Err(format!("it did not finish within {} s", TIME_MAX.as_secs())),
+    }
+}
 
 /// Runs `systemctl` for the unit, and returns its output.
 pub(super) async fn systemctl(words: &[&str]) -> Result<String, Failure> {
-    let mut command = Command::new("systemctl");
-    command.args(words).arg("tidings.service").stdin(Stdio::null()).kill_on_drop(true);
-    let why = match timeout(TIME_MAX, command.output()).await {
-        Ok(Ok(output)) if output.status.success() => {
-            return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
-        }
-        Ok(Ok(output)) => String::from_utf8_lossy(&output.stderr).trim().to_owned(),
-        Ok(Err(error)) => reason(&error),
-        Err(_) => format!("it did not finish within {} s", TIME_MAX.as_secs()),
-    };
-    Err(error(format_args!("`systemctl {} tidings` failed: {why}", words.join(" "))))
+    let output = run("systemctl", &[words, &["tidings.service"]].concat()).await;
+    output.map_err(|why| error(format_args!("`systemctl {} tidings` failed: {why}", words.join(" "))))
+}
+
+/// The latest warnings and errors in the agent's log, oldest first.
+pub(super) async fn logged_problems() -> Vec<String> {
+    let log = run("journalctl", &["--unit=tidings.service", LINES_READ, "--output=cat", "--no-pager"]).await;
+    let log = log.unwrap_or_default();
+    let is_problem = |line: &&str| ["[WARN]", "[ERR", "Error"].iter().any(|mark| line.contains(mark));
+    let mut lines =
+        Vec::from_iter(log.lines().rev().filter(is_problem).take(LINES_QUOTED).map(str::to_owned));
+    lines.reverse();
+    lines
 }
 
 #[derive(Clone, Copy)]

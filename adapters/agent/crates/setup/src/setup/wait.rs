@@ -8,11 +8,13 @@ use tidings_agent_api::control_api::host_status::HostStatus;
 use tidings_agent_api::control_api::store_status::{Availability, StoreStatus};
 use tidings_agent_command::terminal::{Failure, without_control_characters};
 use tidings_agent_runtime::util::duration;
+use tidings_client::Error;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::agent::{Agent, log_of};
 use super::layout::Layout;
 use super::report::{listeners, store_problem};
+use super::systemd::logged_problems;
 use crate::bundle::Bundle;
 use crate::error;
 
@@ -25,6 +27,8 @@ const ATTEMPT_TIME: Duration = Duration::from_secs(15);
 enum Cause {
     /// Waiting does not help.
     Outdated(OutdatedBundle),
+    /// The agent is not running, or stops again and again.
+    Down(String),
     Other(String),
 }
 
@@ -44,24 +48,35 @@ impl fmt::Display for OutdatedBundle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "this bundle lacks a replacement of the tokens or the CA that the server {} has, so this host still accepts the \
-             old ones. Install the current bundle, from the latest copy of the cluster's directory",
+            "this bundle lacks a replacement of the tokens or the CA that the server {} has, so it makes this host accept \
+             the old ones. Install the current bundle, from the latest copy of the cluster's directory",
             self.0
         )
     }
 }
 
 pub(super) async fn until_working(bundle: &Bundle, layout: &Layout, limit: Duration) -> Result<(), Failure> {
-    let started = Instant::now();
+    let (started, mut has_responded, mut has_restarted) = (Instant::now(), false, false);
     loop {
         let time = limit.saturating_sub(started.elapsed()).min(ATTEMPT_TIME) + ATTEMPT_TIME;
         let cause = match timeout(time, check(bundle, layout)).await {
             Ok(Ok(())) => return Ok(()),
             Ok(Err(Cause::Outdated(why))) => return Err(error(why)),
-            Ok(Err(Cause::Other(cause))) => cause,
-            Err(_) => format!("The agent does not respond. See {}.", log_of(layout)),
+            Ok(Err(cause)) => cause,
+            Err(_) => Cause::Down("timed out".to_owned()),
         };
+        // An agent that keeps restarting has other symptoms in between.
+        has_restarted |= has_responded && matches!(cause, Cause::Down(_));
+        has_responded |= !matches!(cause, Cause::Down(_));
         if started.elapsed() >= limit {
+            let cause = match cause {
+                Cause::Other(cause) if !has_restarted => cause,
+                Cause::Other(cause) => {
+                    format!("{cause} The agent has also restarted. {}", why_down(layout).await)
+                }
+                Cause::Down(why) => format!("The agent does not respond: {why}. {}", why_down(layout).await),
+                Cause::Outdated(why) => why.to_string(),
+            };
             return Err(error(format_args!(
                 "the bundle is installed, but this host does not work after {}. {}",
                 duration::format(limit),
@@ -72,6 +87,16 @@ pub(super) async fn until_working(bundle: &Bundle, layout: &Layout, limit: Durat
     }
 }
 
+async fn why_down(layout: &Layout) -> String {
+    let problems = if layout.service_user.is_some() { logged_problems().await } else { Vec::new() };
+    let quoted =
+        if problems.is_empty() { String::new() } else { format!(", which says: {}", problems.join(" / ")) };
+    format!(
+        "An agent stops if another member has its name, so check that the hostname is unique. See {}{quoted}",
+        log_of(layout)
+    )
+}
+
 fn described(Finding { seen, advice, .. }: &Finding) -> String {
     format!("{seen} {advice}")
 }
@@ -79,23 +104,30 @@ fn described(Finding { seen, advice, .. }: &Finding) -> String {
 /// Checks in the order in which a host starts to work, so that the cause comes before its consequences.
 async fn check(bundle: &Bundle, layout: &Layout) -> Result<(), Cause> {
     let fail = |cause: String| Err(Cause::Other(cause));
-    let silent =
-        |why: String| Cause::Other(format!("The agent does not respond: {why}. See {}.", log_of(layout)));
-    let agent = Agent::try_connect(layout).await.map_err(|why| silent(why.to_string()))?;
-    let status: HostStatus = agent.try_call("self-check").await.map_err(|why| {
-        Cause::Other(format!(
+    let agent = Agent::try_connect(layout).await.map_err(|why| Cause::Down(why.to_string()))?;
+    let status: HostStatus = agent.try_call("self-check").await.map_err(|why| match why {
+        Error::Agent(why) => Cause::Other(format!(
             "The agent cannot check itself: {why}. If Tidings was upgraded, restart the agent."
-        ))
+        )),
+        why => Cause::Down(why.to_string()),
     })?;
     if let Some(outdated) = OutdatedBundle::find(bundle, &status) {
         return Err(Cause::Outdated(outdated));
     }
-    let store: StoreStatus = agent.try_call("store-status").await.map_err(silent)?;
+    let store: StoreStatus =
+        agent.try_call("store-status").await.map_err(|why| Cause::Down(why.to_string()))?;
     if !has_joined(bundle, &status, &store) {
         return fail(not_joined(bundle, layout, &status));
     }
     if store.state == Availability::Unavailable {
-        return fail(format!("It cannot use the store. {}", store_problem(bundle, layout, &store)));
+        // A host that reaches no replica cannot tell that from a store without a leader.
+        let is_cut_off = store.id.is_some() && store.responding_servers() <= bundle.server.is_some().into();
+        let hint = if is_cut_off {
+            "No other server responds, so first check that it can reach them on TCP port 7946. "
+        } else {
+            ""
+        };
+        return fail(format!("It cannot use the store. {hint}{}", store_problem(bundle, layout, &store)));
     }
     if let Some(failure) = status.failures.first() {
         return fail(described(failure));
