@@ -47,7 +47,7 @@ _tidings_flags() {
     'handlers remove') echo '-ca-file= -client-cert= -client-key= -http-addr= -http-ca-file= -rpc-addr= -rpc-auth= -tls-server-name= -token= -token-file= -help' ;;
     'health') echo '-ca-file= -client-cert= -client-key= -datacenter= -format= -http-addr= -http-ca-file= -state= -tls-server-name= -token= -token-file= -help' ;;
     'info') echo '-ca-file= -client-cert= -client-key= -format= -http-addr= -http-ca-file= -rpc-addr= -rpc-auth= -tls-server-name= -token= -token-file= -help' ;;
-    'init') echo '-add-server= -datacenter= -keyring-file= -offline -remove-server= -renew -replace-ca= -replace-tokens -servers= -update -help' ;;
+    'init') echo '-add-server= -ca-days= -cert-days= -datacenter= -keyring-file= -offline -recover-from= -remove-server= -renew -renew-https -replace-ca= -replace-tokens -require-installed -servers= -update -help' ;;
     'join') echo '-ca-file= -client-cert= -client-key= -http-addr= -http-ca-file= -replay -rpc-addr= -rpc-auth= -tls-server-name= -token= -token-file= -wan -help' ;;
     'keygen') echo '-help' ;;
     'keys') echo '-ca-file= -client-cert= -client-key= -format= -http-addr= -http-ca-file= -install= -key= -list -remove= -rotate -rpc-addr= -rpc-auth= -tls-server-name= -token= -token-file= -use= -help' ;;
@@ -87,7 +87,7 @@ _tidings_flags() {
     'session info') echo '-ca-file= -client-cert= -client-key= -format= -http-addr= -http-ca-file= -tls-server-name= -token= -token-file= -help' ;;
     'session list') echo '-ca-file= -client-cert= -client-key= -format= -http-addr= -http-ca-file= -node= -tls-server-name= -token= -token-file= -help' ;;
     'session renew') echo '-ca-file= -client-cert= -client-key= -format= -http-addr= -http-ca-file= -tls-server-name= -token= -token-file= -help' ;;
-    'setup') echo '-dir= -help' ;;
+    'setup') echo '-dir= -dry-run -wait= -help' ;;
     'store recover') echo '-data-dir= -from= -yes -help' ;;
     'store status') echo '-ca-file= -client-cert= -client-key= -format= -http-addr= -http-ca-file= -rpc-addr= -rpc-auth= -tls-server-name= -token= -token-file= -help' ;;
     'sync') echo '-ca-file= -client-cert= -client-key= -http-addr= -http-ca-file= -rpc-addr= -rpc-auth= -tls-server-name= -token= -token-file= -help' ;;
@@ -695,8 +695,11 @@ _tidings_values() {
     'info:token') echo '<any>' ;;
     'info:token-file') echo '<file>' ;;
     'init:add-server') echo '<any>' ;;
+    'init:ca-days') echo '<any>' ;;
+    'init:cert-days') echo '<any>' ;;
     'init:datacenter') echo '<any>' ;;
     'init:keyring-file') echo '<file>' ;;
+    'init:recover-from') echo '<file>' ;;
     'init:remove-server') echo '<any>' ;;
     'init:replace-ca') echo '<any>' ;;
     'init:servers') echo '<any>' ;;
@@ -1153,6 +1156,7 @@ _tidings_values() {
     'session renew:token') echo '<any>' ;;
     'session renew:token-file') echo '<file>' ;;
     'setup:dir') echo '<dir>' ;;
+    'setup:wait') echo '<any>' ;;
     'store recover:data-dir') echo '<dir>' ;;
     'store recover:from') echo '<dir>' ;;
     'store status:ca-file') echo '<file>' ;;

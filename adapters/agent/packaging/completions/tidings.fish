@@ -945,13 +945,18 @@ complete -c tidings -n '__tidings_is info' -o help -d 'Show help for this comman
 
 # init
 complete -c tidings -n '__tidings_is init' -o add-server -x -d 'Add servers, separated by commas; repeatable'
+complete -c tidings -n '__tidings_is init' -o ca-days -x -d 'With -servers or -replace-ca=install, the lifetime of CAs from now on [default: 3653]'
+complete -c tidings -n '__tidings_is init' -o cert-days -x -d 'With -servers or -renew, the longest lifetime of the hosts\' certificates from now on [default: 3653]'
 complete -c tidings -n '__tidings_is init' -o datacenter -x -d 'With -servers, the name of the datacenter [default: dc1]'
 complete -c tidings -n '__tidings_is init' -o keyring-file -r -F -d 'With -offline, take the gossip key from this copy of a host\'s keyring'
 complete -c tidings -n '__tidings_is init' -o offline -d 'Do not ask the servers for the gossip key, or check which bundles the hosts have [default: false]'
+complete -c tidings -n '__tidings_is init' -o recover-from -r -F -d 'With -offline and -keyring-file, continue an older copy of the directory from this copy of a server\'s installed.json. This replaces the tokens and all certificates'
 complete -c tidings -n '__tidings_is init' -o remove-server -x -d 'Remove servers from the bundles, separated by commas; repeatable'
-complete -c tidings -n '__tidings_is init' -o renew -d 'Issue new certificates, which are valid for one year [default: false]'
+complete -c tidings -n '__tidings_is init' -o renew -d 'Issue new certificates for all hosts [default: false]'
+complete -c tidings -n '__tidings_is init' -o renew-https -d 'Issue new HTTPS certificates, which only the servers need to install [default: false]'
 complete -c tidings -n '__tidings_is init' -o replace-ca -x -d 'Replace the CA in three stages: install, use and remove'
 complete -c tidings -n '__tidings_is init' -o replace-tokens -d 'Replace the tokens of the operator and Prometheus [default: false]'
+complete -c tidings -n '__tidings_is init' -o require-installed -d 'With -update, exit with status 1 while a host lacks its current bundle [default: false]'
 complete -c tidings -n '__tidings_is init' -o servers -x -d 'Create a cluster with these one, three or five servers: IP addresses or DNS names, separated by commas'
 complete -c tidings -n '__tidings_is init' -o update -d 'Only update the gossip key, write any missing files again, and list the hosts with an older bundle [default: false]'
 complete -c tidings -n '__tidings_is init' -o help -d 'Show help for this command'
@@ -1593,6 +1598,8 @@ complete -c tidings -n '__tidings_is session renew' -o help -d 'Show help for th
 
 # setup
 complete -c tidings -n '__tidings_is setup' -o dir -x -a '(__fish_complete_directories)' -d 'Install everything in this directory, without root or systemd, and print the command that starts the agent'
+complete -c tidings -n '__tidings_is setup' -o dry-run -d 'Only print what would change [default: false]'
+complete -c tidings -n '__tidings_is setup' -o wait -x -d 'Fail unless this host has joined, serves lookups and reaches the store within this time (for example, 2m)'
 complete -c tidings -n '__tidings_is setup' -o help -d 'Show help for this command'
 
 # store recover
