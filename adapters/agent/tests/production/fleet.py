@@ -9,16 +9,15 @@ import time
 from collections.abc import Callable, Iterable
 from pathlib import Path
 
-from guide import HERE, Host, Machine, install, until
+import guide
+from guide import Host, Machine, install, until
 
 SERVERS, CLIENTS = (1, 2, 3), (11, 12)
 
 
 def documented(text: str) -> str:
     """The code block in automation.md that contains this text."""
-    page = (HERE.parents[1] / "docs/automation.md").read_text()
-    (block,) = (it for it in re.findall(r"```\w+\n(.*?)```", page, re.DOTALL) if text in it)
-    return block
+    return guide.documented(text, "automation.md", language=r"\w+")
 
 
 def enter_sandbox(package: Path) -> None:
@@ -103,7 +102,7 @@ class Fleet:
             tidings kv put web/key {self.writes} > /dev/null
             tidings kv get web/key
             tidings lock -timeout=10s web/lock echo locked | grep -x locked
-            PYTHONPATH={HERE.parent}/acl python3 -B -c 'import hosts; print(*hosts.instances("127.0.0.1", ""))'
+            PYTHONPATH={guide.HERE.parent}/acl python3 -B -c 'import hosts; print(*hosts.instances("127.0.0.1", ""))'
         """)
         assert printed.splitlines() == [str(self.writes), "locked", "1 1"], f"{host.name}: {printed}"
 

@@ -20,10 +20,10 @@ sys.path.insert(0, str(HERE.parent / "migration"))
 from machine import UNITS, Machine, install, shell, until  # noqa: E402
 
 
-def documented(text: str, page: str = "production.md") -> str:
-    """The shell block on the page that contains this text."""
+def documented(text: str, page: str = "production.md", language: str = "sh") -> str:
+    """The code block on the page that contains this text."""
     source = (HERE.parents[1] / "docs" / page).read_text()
-    (block,) = (it for it in re.findall(r"```sh\n(.*?)```", source, re.S) if text in it)
+    (block,) = (it for it in re.findall(rf"```{language}\n(.*?)```", source, re.S) if text in it)
     return textwrap.dedent(block)
 
 
@@ -309,7 +309,11 @@ class Guide:
         self.deploy()
         # A launch template still has the previous bundle.
         late = Host(15)
-        for flags in "-wait=1m", "":
+        # The first attempt ends before the agent can join.
+        shell("ip link set host15 nomaster")
+        late.fails("tidings setup -wait=1s older/client.bundle", "It reaches no server")
+        shell("ip link set host15 master hosts")
+        for flags in "-wait=1m", "-wait=1m", "":
             late.fails(f"tidings setup {flags} older/client.bundle", "stopped and disabled")
             late.run("! systemctl is-active tidings && ! systemctl is-enabled tidings")
         late.setup(flags="-wait=1m")

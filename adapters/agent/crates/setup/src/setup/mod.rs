@@ -7,6 +7,7 @@ mod exposure;
 mod keyring;
 mod layout;
 mod network;
+mod outdated;
 mod own_files;
 mod plan;
 pub(crate) mod record;
@@ -17,9 +18,11 @@ mod wait;
 
 use std::fs::{self, File};
 use std::io;
+use std::path::Path;
 use std::time::Duration;
 
 use clap::Parser;
+use tidings_agent_api::control_api::host_status::HostStatus;
 use tidings_agent_api::control_api::reload::ReloadStatus;
 use tidings_agent_command::flags::Switch as _;
 use tidings_agent_command::terminal::{Context as _, Failure, Terminal};
@@ -29,10 +32,10 @@ use tokio::time::timeout;
 use self::action::Action;
 use self::agent::{Agent, unresponsive};
 use self::layout::Layout;
+use self::outdated::{OutdatedBundle, warn_of_later_generation};
 use self::plan::{Plan, make_config_dir};
 use self::report::Patience;
 use self::systemd::{Unit, systemctl};
-use self::wait::OutdatedBundle;
 use crate::bundle::Bundle;
 use crate::document::{Document as _, DocumentError};
 use crate::files::{self, failed};
@@ -83,37 +86,60 @@ pub async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8, Failur
         return preview(&bundle, &layout, unit, terminal).await.map(|()| 0);
     }
     let action = install(&bundle, &layout, unit, terminal).await?;
-    let result = verify(&bundle, &layout, action, flags.wait, terminal).await;
-    if action == Action::Start && unit.is_some_and(|it| !it.is_enabled) {
-        stop_if_outdated(&bundle, &layout).await?;
+    if let Some(status) = verify(&bundle, &layout, action, flags.wait, terminal).await? {
+        match OutdatedBundle::find(&bundle, &status) {
+            // A replaced token could control the whole cluster through this host, and nothing depends on the host yet.
+            Some(why) if layout.new_host_marker().exists() => {
+                systemctl(&["disable", "--now"]).await?;
+                return Err(error(format_args!("the new agent was stopped and disabled, because {why}")));
+            }
+            Some(why) if flags.wait.is_some() => return Err(error(why)),
+            Some(why) => terminal.warn(why),
+            None => warn_of_later_generation(&bundle, &status, terminal),
+        }
     }
-    result.map(|()| 0)
+    remove_marker(&layout.new_host_marker()).map(|()| 0)
 }
 
-/// Waits as far as asked, and prints what works.
+/// Waits as far as asked, and prints what works. Returns the agent's status, if it has one.
 async fn verify(
     bundle: &Bundle,
     layout: &Layout,
     action: Action,
     wait: Option<Duration>,
     terminal: &mut Terminal<'_>,
-) -> Result<(), Failure> {
-    let patience = match (wait, action) {
-        (Some(limit), _) => wait::until_working(bundle, layout, limit).await.map(|()| Patience::None)?,
-        (None, Action::PrintCommand) => return Ok(()),
-        (None, Action::Reload | Action::ReloadIfChanged) => Patience::RunningAgent,
-        (None, _) => Patience::NewAgent,
+) -> Result<Option<HostStatus>, Failure> {
+    if let Some(limit) = wait {
+        let status = wait::until_working(bundle, layout, limit).await?;
+        if OutdatedBundle::find(bundle, &status).is_none() {
+            in_time(layout, report::print(bundle, layout, Patience::None, terminal)).await?;
+        }
+        return Ok(Some(status));
+    }
+    let patience = match action {
+        Action::PrintCommand => return Ok(None),
+        Action::Reload | Action::ReloadIfChanged => Patience::RunningAgent,
+        _ => Patience::NewAgent,
     };
-    in_time(layout, report::print(bundle, layout, patience, terminal)).await
+    let report = async {
+        report::print(bundle, layout, patience, terminal).await?;
+        let agent = Agent::connect(layout).await?;
+        match layout.new_host_marker().exists() {
+            true => agent.call("self-check").await.map(Some),
+            // An agent from 0.6.0 lacks this operation.
+            false => Ok(agent.try_call("self-check").await.ok()),
+        }
+    };
+    in_time(layout, report).await
 }
 
-/// A replaced token could control the whole cluster through a new host. Nothing depends on that host yet.
-async fn stop_if_outdated(bundle: &Bundle, layout: &Layout) -> Result<(), Failure> {
-    let ask = async { Agent::try_connect(layout).await.ok()?.try_call("self-check").await.ok() };
-    let status = timeout(AGENT_TIME, ask).await.ok().flatten();
-    let Some(outdated) = status.and_then(|it| OutdatedBundle::find(bundle, &it)) else { return Ok(()) };
-    systemctl(&["disable", "--now"]).await?;
-    Err(error(format_args!("the new agent was stopped and disabled, because {outdated}")))
+fn write_marker(layout: &Layout, path: &Path, text: &str) -> Result<(), Failure> {
+    layout.read_only().make_dir(&layout.certificates())?;
+    layout.read_only().write(path, text)
+}
+
+fn remove_marker(path: &Path) -> Result<(), Failure> {
+    if path.exists() { fs::remove_file(path).map_err(failed("remove", path)) } else { Ok(()) }
 }
 
 async fn in_time<T>(layout: &Layout, work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
@@ -173,23 +199,27 @@ async fn install(
     let plan = Plan::new(bundle, layout, terminal).await?;
     let action = Action::choose(&plan, layout, unit).await?;
     let changes_files = !plan.changes(layout).is_empty();
+    let enables = unit.is_some_and(|it| !it.is_enabled);
     match action {
         Action::StopAndStart(reason) => {
             terminal.line(format_args!("Stopping the agent, because {reason}"))?;
             systemctl(&["stop"]).await?;
         }
         Action::Restart(_) => {
-            layout.read_only().make_dir(&layout.certificates())?;
-            layout
-                .read_only()
-                .write(&layout.restart_marker(), "The next `tidings setup` restarts the agent.\n")?;
+            write_marker(layout, &layout.restart_marker(), "The next `tidings setup` restarts the agent.\n")?;
+        }
+        Action::Start if enables => {
+            write_marker(
+                layout,
+                &layout.new_host_marker(),
+                "`tidings setup` has not succeeded on this host yet.\n",
+            )?;
         }
         _ => {}
     }
     plan.install(layout)?;
     let state = if changes_files { "Installed" } else { "Already installed:" };
     terminal.line(format_args!("{state} {}", installation(bundle, layout)))?;
-    let enables = unit.is_some_and(|it| !it.is_enabled);
     if enables {
         systemctl(&["enable"]).await?;
     }
@@ -215,10 +245,7 @@ async fn start(action: Action, layout: &Layout, terminal: &mut Terminal<'_>) -> 
         _ => ("start", "Started the agent".to_owned()),
     };
     systemctl(&[verb]).await?;
-    let marker = layout.restart_marker();
-    if marker.exists() {
-        fs::remove_file(&marker).map_err(failed("remove", &marker))?;
-    }
+    remove_marker(&layout.restart_marker())?;
     Agent::connect(layout).await?;
     terminal.line(done)
 }

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use tidings_agent_access::rules::quote;
 use tidings_agent_api::control_api::examine::finding::Finding;
-use tidings_agent_api::control_api::host_status::HostStatus;
 use tidings_agent_api::control_api::store_status::{Availability, StoreStatus};
 use tidings_agent_command::terminal::{Context as _, Failure, Terminal, without_control_characters};
 use tidings_agent_config::{RegistryConfig, template_for};
@@ -23,7 +22,6 @@ use super::agent::{Agent, POLL_INTERVAL};
 use super::layout::Layout;
 use super::own_files::agent_flags;
 use super::route::source_toward;
-use super::wait::OutdatedBundle;
 use crate::bundle::{Bundle, HTTPS_IDENTITY, IDENTITY};
 use crate::{error, shell_word};
 
@@ -110,23 +108,7 @@ pub(super) async fn print(
         .warnings
         .iter()
         .for_each(|Finding { seen, advice, .. }| terminal.warn(format_args!("{seen} {advice}")));
-    // An agent from 0.6.0 lacks this operation.
-    if let Ok(status) = agent.try_call("self-check").await {
-        warn_if_outdated(bundle, &status, terminal);
-    }
     check_address(&agent, &members, layout, terminal).await
-}
-
-fn warn_if_outdated(bundle: &Bundle, status: &HostStatus, terminal: &mut Terminal<'_>) {
-    let latest = status.servers.values().flatten().map(|it| it.generation).max().unwrap_or(0);
-    if let Some(outdated) = OutdatedBundle::find(bundle, status) {
-        terminal.warn(outdated);
-    } else if bundle.history.is_none() && latest > bundle.generation {
-        // In format 1, no server says what it has replaced.
-        terminal.warn(format_args!(
-            "a server has generation {latest}, so this bundle may have tokens that were replaced. Install the current bundle"
-        ));
-    }
 }
 
 /// Names the clock if that is why a first bundle creates no store.

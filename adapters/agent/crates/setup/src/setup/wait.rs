@@ -1,6 +1,5 @@
 //! `setup -wait`: waits until this host works for its clients, or names the cause.
 
-use std::fmt;
 use std::time::Duration;
 
 use tidings_agent_api::control_api::examine::finding::Finding;
@@ -13,6 +12,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::agent::{Agent, log_of};
 use super::layout::Layout;
+use super::outdated::OutdatedBundle;
 use super::report::{listeners, store_problem};
 use super::systemd::logged_problems;
 use crate::bundle::Bundle;
@@ -25,43 +25,22 @@ const ATTEMPT_TIME: Duration = Duration::from_secs(15);
 
 /// Why a host does not work.
 enum Cause {
-    /// Waiting does not help.
-    Outdated(OutdatedBundle),
     /// The agent is not running, or stops again and again.
     Down(String),
     Other(String),
 }
 
-/// The bundle is from before a replacement of secrets that this server has installed.
-pub(super) struct OutdatedBundle(String);
-
-impl OutdatedBundle {
-    pub(super) fn find(bundle: &Bundle, status: &HostStatus) -> Option<OutdatedBundle> {
-        let history = bundle.known_history();
-        let mut servers = status.servers.iter();
-        let (name, _) = servers.find(|(_, stamp)| stamp.as_ref().is_some_and(|it| history.predates(it)))?;
-        Some(OutdatedBundle(without_control_characters(name)))
-    }
-}
-
-impl fmt::Display for OutdatedBundle {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "this bundle lacks a replacement of the tokens or the CA that the server {} has, so it makes this host accept \
-             the old ones. Install the current bundle, from the latest copy of the cluster's directory",
-            self.0
-        )
-    }
-}
-
-pub(super) async fn until_working(bundle: &Bundle, layout: &Layout, limit: Duration) -> Result<(), Failure> {
+/// Returns the agent's status once the host works, or once its bundle turns out to be outdated, which waiting does not fix.
+pub(super) async fn until_working(
+    bundle: &Bundle,
+    layout: &Layout,
+    limit: Duration,
+) -> Result<HostStatus, Failure> {
     let (started, mut has_responded, mut has_restarted) = (Instant::now(), false, false);
     loop {
         let time = limit.saturating_sub(started.elapsed()).min(ATTEMPT_TIME) + ATTEMPT_TIME;
         let cause = match timeout(time, check(bundle, layout)).await {
-            Ok(Ok(())) => return Ok(()),
-            Ok(Err(Cause::Outdated(why))) => return Err(error(why)),
+            Ok(Ok(status)) => return Ok(status),
             Ok(Err(cause)) => cause,
             Err(_) => Cause::Down("timed out".to_owned()),
         };
@@ -75,7 +54,6 @@ pub(super) async fn until_working(bundle: &Bundle, layout: &Layout, limit: Durat
                     format!("{cause} The agent has also restarted. {}", why_down(layout).await)
                 }
                 Cause::Down(why) => format!("The agent does not respond: {why}. {}", why_down(layout).await),
-                Cause::Outdated(why) => why.to_string(),
             };
             return Err(error(format_args!(
                 "the bundle is installed, but this host does not work after {}. {}",
@@ -102,7 +80,7 @@ fn described(Finding { seen, advice, .. }: &Finding) -> String {
 }
 
 /// Checks in the order in which a host starts to work, so that the cause comes before its consequences.
-async fn check(bundle: &Bundle, layout: &Layout) -> Result<(), Cause> {
+async fn check(bundle: &Bundle, layout: &Layout) -> Result<HostStatus, Cause> {
     let fail = |cause: String| Err(Cause::Other(cause));
     let agent = Agent::try_connect(layout).await.map_err(|why| Cause::Down(why.to_string()))?;
     let status: HostStatus = agent.try_call("self-check").await.map_err(|why| match why {
@@ -111,8 +89,8 @@ async fn check(bundle: &Bundle, layout: &Layout) -> Result<(), Cause> {
         )),
         why => Cause::Down(why.to_string()),
     })?;
-    if let Some(outdated) = OutdatedBundle::find(bundle, &status) {
-        return Err(Cause::Outdated(outdated));
+    if OutdatedBundle::find(bundle, &status).is_some() {
+        return Ok(status);
     }
     let store: StoreStatus =
         agent.try_call("store-status").await.map_err(|why| Cause::Down(why.to_string()))?;
@@ -142,7 +120,7 @@ async fn check(bundle: &Bundle, layout: &Layout) -> Result<(), Cause> {
     })?;
     match listeners.iter().find(|it| !it.accepts) {
         Some(listener) => fail(format!("{listener}.")),
-        None => Ok(()),
+        None => Ok(status),
     }
 }
 
