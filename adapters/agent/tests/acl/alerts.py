@@ -3,14 +3,12 @@
 Usage: alerts.py PATH_TO_TIDINGS bundles [DRILL...]
 """
 
-import datetime
 import json
 import re
 import sys
 import time
 
-from cryptography import x509
-from cryptography.hazmat.primitives import hashes, serialization
+from expiry import shorten
 from hosts import cluster, instances, until
 from prometheus import MINUTE
 from secured import DNS_TOKEN, Host, SecuredCluster
@@ -18,15 +16,10 @@ from secured import DNS_TOKEN, Host, SecuredCluster
 
 def shorten_certificates(it: SecuredCluster, hosts: list[Host], seconds: float, prefix: str = "*") -> None:
     """Installs certificates that are about to expire, by default both for the store and for HTTPS."""
-    ca_key = serialization.load_pem_private_key((it.site.folder / "cluster" / "ca-key.pem").read_bytes(), None)
-    end = datetime.datetime.now(datetime.UTC) + datetime.timedelta(seconds=seconds)
+    end = time.monotonic() + seconds
     for host in hosts:
         for file in (host.etc / "setup").glob(f"{prefix}cert-and-key.pem"):
-            pem = file.read_bytes()
-            old = x509.load_pem_x509_certificate(pem)
-            new = x509.CertificateBuilder(old.issuer, old.subject, old.public_key(), 1, extensions=list(old.extensions))
-            new = new.not_valid_before(end - datetime.timedelta(days=3)).not_valid_after(end).sign(ca_key, hashes.SHA256())
-            file.write_bytes(new.public_bytes(serialization.Encoding.PEM) + pem.split(b"-----END CERTIFICATE-----\n", 1)[1])
+            shorten(file, it.site.folder / "cluster" / "ca-key.pem", end - time.monotonic())
         host.run("systemctl reload")
 
 

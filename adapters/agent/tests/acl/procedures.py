@@ -3,14 +3,12 @@
 Usage: procedures.py PATH_TO_TIDINGS native|consul|bundles [PROCEDURE...]
 """
 
-import datetime
 import json
 import shutil
 import sys
 import time
 
-from cryptography import x509
-from cryptography.hazmat.primitives import hashes, serialization
+from expiry import shorten
 from hosts import cluster, instances, until
 from secured import HAS_BUNDLES, IS_CONSUL, Host, SecuredCluster, create_ca, documented
 
@@ -99,14 +97,10 @@ def replace_ca(it: SecuredCluster) -> None:
 
 def shorten_certificates(it: SecuredCluster, hosts: list[Host], seconds: int) -> None:
     """Installs certificates that are about to expire."""
-    file, end = it.site.folder / "server.pem", datetime.datetime.now(datetime.UTC) + datetime.timedelta(seconds=seconds)
-    key = serialization.load_pem_private_key((it.site.folder / "consul-agent-ca-key.pem").read_bytes(), None)
+    end = time.monotonic() + seconds
     for host in hosts:
         host.issue_certificate()
-        old = x509.load_pem_x509_certificate(file.read_bytes())
-        new = x509.CertificateBuilder(old.issuer, old.subject, old.public_key(), 1, extensions=list(old.extensions))
-        new = new.not_valid_before(end - datetime.timedelta(days=3)).not_valid_after(end).sign(key, hashes.SHA256())
-        file.write_bytes(new.public_bytes(serialization.Encoding.PEM))
+        shorten(it.site.folder / "server.pem", it.site.folder / "consul-agent-ca-key.pem", end - time.monotonic())
         host.run(INSTALL_CERTIFICATE)
 
 

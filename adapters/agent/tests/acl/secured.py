@@ -251,9 +251,12 @@ class SecuredCluster:
             findings = host.doctor()["findings"]
             matches = (it for it in findings if re.fullmatch(trouble, it["trouble"]))
             assert any(not member or member.name in it["members"] for it in matches), (host.name, trouble, findings)
-        # The job from `init` scrapes only servers, so it cannot see a fault of one client. `alerts.py` covers those.
         if self.monitor and (not member or member.is_server):
             self.monitor.hold_outage()
+        elif self.monitor and trouble in ("dns", "store-requests"):
+            # The job from `init` scrapes only servers, so they must report the client.
+            self.monitor.has_outage = True
+            self.monitor.await_alerts("TidingsMembersFailing", minutes=3)
 
     def look_up(self) -> None:
         while not threading.Event().wait(0.1):
