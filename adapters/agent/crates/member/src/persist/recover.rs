@@ -1,4 +1,4 @@
-//! `tidings store recover`: turns one replica into a single store (`adapters/agent/docs/replicated-store.md#recovery`).
+//! `tidings store recover`: turns one replica into a single store (`adapters/agent/docs/recovery.md#recover-from-one-replica`).
 //!
 //! Renaming the new `store.log` into place is the step that takes effect. After a crash before it, the directory holds
 //! the same replica as before, and the command can run again.

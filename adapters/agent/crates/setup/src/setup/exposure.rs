@@ -44,7 +44,7 @@ fn exposures(config: &AgentConfig, is_server: bool) -> Vec<(&'static str, String
         (
             "enable_script_checks",
             config.registry.allowed.scripts,
-            "whoever may register a check can run commands as the agent's user, who can read all secrets on this host. Use \
+            "anyone who may register a check can run commands as the agent's user, who can read all secrets on this host. Use \
              'enable_local_script_checks' instead",
         ),
     ];

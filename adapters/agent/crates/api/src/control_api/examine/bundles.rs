@@ -50,7 +50,7 @@ impl Stamp {
     }
 }
 
-fn stamp_of(registry: &RegistryView, name: &str) -> Option<Stamp> {
+pub(super) fn stamp_of(registry: &RegistryView, name: &str) -> Option<Stamp> {
     let meta = &node_info(registry, name)?.meta;
     Stamp::read(|wanted| meta.iter().find(|(key, _)| &**key == wanted).map(|(_, value)| &**value))
 }

@@ -14,8 +14,8 @@ use tokio::time::{Instant, timeout_at};
 
 use super::finding::{Finding, abridged};
 use super::results::{Results, SelfCheck, Unchecked};
-use super::self_check::{self, NOT_READY, STORE_REQUESTS};
-use super::{DoctorReport, access, store};
+use super::self_check::{self, CLIENT_FAILURES, NOT_READY, STORE_REQUESTS};
+use super::{DoctorReport, store};
 use crate::control_api::operator::Operator;
 
 /// Members that are asked at the same time.
@@ -105,8 +105,7 @@ impl DoctorReport {
                 let found = Finding::new(&found.trouble, vec![name.clone()], &found.seen, &found.advice);
                 let shown = match &*found.trouble {
                     _ if may_read => Some(found),
-                    // Any client of that member notices these.
-                    STORE_REQUESTS | NOT_READY | access::DNS => found.without_details(caller),
+                    trouble if CLIENT_FAILURES.contains(&trouble) => found.without_details(caller),
                     _ => None,
                 };
                 if let Some(found) = shown {

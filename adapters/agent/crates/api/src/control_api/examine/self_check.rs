@@ -19,6 +19,8 @@ use crate::control_api::operator::Operator;
 pub(crate) const REQUEST: &[u8] = b"self-check/1";
 pub(super) const STORE_REQUESTS: &str = "store-requests";
 pub(super) const NOT_READY: &str = "not-ready";
+/// The kinds of findings that any client of the member notices.
+pub(super) const CLIENT_FAILURES: [&str; 3] = [STORE_REQUESTS, NOT_READY, access::DNS];
 /// Time for an agent that has just started to sync its catalog.
 const START_TIME: Duration = Duration::from_secs(1);
 

@@ -1,10 +1,10 @@
 //! The advice for hosts from `tidings setup`. Their bundles control the certificates, the gossip key, the ACLs and the store,
 //! so an operator who followed the usual advice would get a conflict, or lose the change at the next `setup`.
 
-use tidings_agent_config::GENERATION_META;
 use tidings_agent_member::control::Control;
 use tidings_agent_runtime::env;
 
+use super::bundles::stamp_of;
 use super::finding::Finding;
 use super::node_ids::node_info;
 
@@ -12,7 +12,7 @@ const INSTALL_CURRENT: &str = "Run `tidings init -update DIR`, and install the c
                                each host that lacks it.";
 const REPLACE_CA: &str = "The cluster's CA is due for replacement. Run `tidings init -replace-ca=install DIR`, then \
                           `-replace-ca=use`, then `-replace-ca=remove`. After each stage, install the new bundles on \
-                          every host with `tidings setup`.";
+                          every host with `tidings setup`. If the CA has already expired, the first stage is enough.";
 const RENEW: &str =
     "Run `tidings init -renew DIR`, and install the new bundles on every host with `tidings setup`.";
 const RENEW_HTTPS: &str =
@@ -26,9 +26,7 @@ const SERVERS: &str =
 /// Rewrites the advice if this agent is from `setup`. Findings that are only about hosts that were set up by hand keep theirs.
 pub(crate) fn apply<'a>(control: &Control, findings: impl IntoIterator<Item = &'a mut Finding>) {
     let registry = control.node().registry();
-    let is_from_setup = |name: &str| {
-        node_info(&registry, name).map(|info| info.meta.iter().any(|(key, _)| &**key == GENERATION_META))
-    };
+    let is_from_setup = |name: &str| node_info(&registry, name).map(|_| stamp_of(&registry, name).is_some());
     if is_from_setup(&control.node().config().name) != Some(true) {
         return;
     }

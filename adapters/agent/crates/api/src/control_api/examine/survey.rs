@@ -13,8 +13,8 @@ use tidings_core::Status;
 use tokio::time::Instant;
 
 use super::results::SelfCheck;
-use super::self_check::{self, NOT_READY, STORE_REQUESTS};
-use super::{access, bundles, members};
+use super::self_check::{self, CLIENT_FAILURES};
+use super::{bundles, members};
 use crate::control_api::operator::Operator;
 
 /// Members that take their turn in one round, and failing members that are asked again. This bounds the load on the store.
@@ -49,7 +49,7 @@ impl State {
 
     /// Only a member's own word ends its failure.
     fn record(&mut self, name: &str, check: &SelfCheck) {
-        if check.findings.iter().any(|it| [STORE_REQUESTS, NOT_READY, access::DNS].contains(&&*it.trouble)) {
+        if check.findings.iter().any(|it| CLIENT_FAILURES.contains(&&*it.trouble)) {
             self.failing.insert(name.to_owned());
         } else if !check.is_starting {
             self.failing.remove(name);
@@ -86,7 +86,7 @@ async fn round(operator: Operator) {
     let (view, mut state) = (node.view(), lock(state));
     state.record(&node.config().name, &own);
     others.iter().for_each(|(name, result)| result.iter().for_each(|check| state.record(name, check)));
-    // A failed member stays, because its clients are no better off.
+    // A failed member stays, because its clients are no better off. One that has left was retired or stopped on purpose.
     state.failing.retain(|name| view.get(name).is_some_and(|it| it.status() != Status::Left));
     (state.is_running, state.ended) = (false, Some(Instant::now()));
 }
