@@ -313,7 +313,10 @@ class Guide:
         shell("ip link set host15 nomaster")
         late.fails("tidings setup -wait=1s older/client.bundle", "It reaches no server")
         shell("ip link set host15 master hosts")
-        for flags in "-wait=1m", "-wait=1m", "":
+        # It joins on its own and may have clients by now, so a later run leaves it running.
+        late.fails("tidings setup -wait=1m older/client.bundle", "lacks a replacement of the tokens")
+        late.run("systemctl is-active tidings && systemctl disable --now tidings")
+        for flags in "-wait=1m", "":
             late.fails(f"tidings setup {flags} older/client.bundle", "stopped and disabled")
             late.run("! systemctl is-active tidings && ! systemctl is-enabled tidings")
         late.setup(flags="-wait=1m")

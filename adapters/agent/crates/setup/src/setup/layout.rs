@@ -82,11 +82,6 @@ impl Layout {
         self.certificates().join("restart-pending")
     }
 
-    /// Exists from the run that enables the unit until a run succeeds, which may be after the agent has joined on its own.
-    pub(super) fn new_host_marker(&self) -> PathBuf {
-        self.certificates().join("setup-pending")
-    }
-
     pub(super) fn keyring(&self) -> PathBuf {
         self.data.join("keyring")
     }

@@ -18,7 +18,6 @@ mod wait;
 
 use std::fs::{self, File};
 use std::io;
-use std::path::Path;
 use std::time::Duration;
 
 use clap::Parser;
@@ -86,19 +85,20 @@ pub async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8, Failur
         return preview(&bundle, &layout, unit, terminal).await.map(|()| 0);
     }
     let action = install(&bundle, &layout, unit, terminal).await?;
-    if let Some(status) = verify(&bundle, &layout, action, flags.wait, terminal).await? {
-        match OutdatedBundle::find(&bundle, &status) {
-            // A replaced token could control the whole cluster through this host, and nothing depends on the host yet.
-            Some(why) if layout.new_host_marker().exists() => {
-                systemctl(&["disable", "--now"]).await?;
-                return Err(error(format_args!("the new agent was stopped and disabled, because {why}")));
-            }
-            Some(why) if flags.wait.is_some() => return Err(error(why)),
-            Some(why) => terminal.warn(why),
-            None => warn_of_later_generation(&bundle, &status, terminal),
+    // An agent that was already running may have clients, even if no earlier run succeeded.
+    let is_new = action == Action::Start && unit.is_some_and(|it| !it.is_enabled);
+    let Some(status) = verify(&bundle, &layout, action, flags.wait, terminal).await? else { return Ok(0) };
+    match OutdatedBundle::find(&bundle, &status) {
+        // A replaced token could control the whole cluster through this host, and nothing depends on the host yet.
+        Some(why) if is_new => {
+            systemctl(&["disable", "--now"]).await?;
+            return Err(error(format_args!("the new agent was stopped and disabled, because {why}")));
         }
+        Some(why) if flags.wait.is_some() => return Err(error(why)),
+        Some(why) => terminal.warn(why),
+        None => warn_of_later_generation(&bundle, &status, terminal),
     }
-    remove_marker(&layout.new_host_marker()).map(|()| 0)
+    Ok(0)
 }
 
 /// Waits as far as asked, and prints what works. Returns the agent's status, if it has one.
@@ -124,22 +124,13 @@ async fn verify(
     let report = async {
         report::print(bundle, layout, patience, terminal).await?;
         let agent = Agent::connect(layout).await?;
-        match layout.new_host_marker().exists() {
-            true => agent.call("self-check").await.map(Some),
-            // An agent from 0.6.0 lacks this operation.
-            false => Ok(agent.try_call("self-check").await.ok()),
+        match action {
+            Action::Start => agent.call("self-check").await.map(Some),
+            // An agent that is still running 0.6.0 lacks this operation.
+            _ => Ok(agent.try_call("self-check").await.ok()),
         }
     };
     in_time(layout, report).await
-}
-
-fn write_marker(layout: &Layout, path: &Path, text: &str) -> Result<(), Failure> {
-    layout.read_only().make_dir(&layout.certificates())?;
-    layout.read_only().write(path, text)
-}
-
-fn remove_marker(path: &Path) -> Result<(), Failure> {
-    if path.exists() { fs::remove_file(path).map_err(failed("remove", path)) } else { Ok(()) }
 }
 
 async fn in_time<T>(layout: &Layout, work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
@@ -206,14 +197,10 @@ async fn install(
             systemctl(&["stop"]).await?;
         }
         Action::Restart(_) => {
-            write_marker(layout, &layout.restart_marker(), "The next `tidings setup` restarts the agent.\n")?;
-        }
-        Action::Start if enables => {
-            write_marker(
-                layout,
-                &layout.new_host_marker(),
-                "`tidings setup` has not succeeded on this host yet.\n",
-            )?;
+            layout.read_only().make_dir(&layout.certificates())?;
+            layout
+                .read_only()
+                .write(&layout.restart_marker(), "The next `tidings setup` restarts the agent.\n")?;
         }
         _ => {}
     }
@@ -245,7 +232,10 @@ async fn start(action: Action, layout: &Layout, terminal: &mut Terminal<'_>) -> 
         _ => ("start", "Started the agent".to_owned()),
     };
     systemctl(&[verb]).await?;
-    remove_marker(&layout.restart_marker())?;
+    let marker = layout.restart_marker();
+    if marker.exists() {
+        fs::remove_file(&marker).map_err(failed("remove", &marker))?;
+    }
     Agent::connect(layout).await?;
     terminal.line(done)
 }
