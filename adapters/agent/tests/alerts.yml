@@ -506,6 +506,20 @@ tests:
         exp_samples: [{ labels: '{job="lasting"}', value: 1 }]
       - { expr: 'ALERTS{alertname="TidingsMembersFailing"}', eval_time: 12m, exp_samples: [] }
 
+  - name: a client that missed a renewal causes a warning until a server says otherwise
+    interval: 1m
+    input_series:
+      - { series: 'tidings_serf_members{job="lagging", instance="a"}', values: "1x20" }
+      - { series: 'tidings_cluster_members_expiring{job="lagging", instance="a"}', values: "2x12 stale _x3 0x3" }
+      - { series: 'tidings_store_tls_renewal_timestamp_seconds{job="lagging", instance="a"}', values: "9999999x20" }
+      - { series: 'tidings_cluster_members_expiring{job="all", instance="a"}', values: "2x20" }
+      - { series: 'tidings_store_tls_renewal_timestamp_seconds{job="all", instance="a"}', values: "0x20" }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="TidingsMembersExpiring", alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{ labels: '{job="lagging"}', value: 1 }]
+      - { expr: 'ALERTS{alertname="TidingsMembersExpiring"}', eval_time: 19m, exp_samples: [] }
+
   - name: errors from before an agent's restart cause no alert after it
     interval: 15s
     input_series:

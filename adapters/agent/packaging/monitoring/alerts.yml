@@ -230,6 +230,20 @@ groups:
           description: >-
             Renew store_tls_cert_file or store_tls_ca_file, and run `tidings reload`. With bundles, use `tidings init -renew`.
 
+      - alert: TidingsMembersExpiring
+        # If the scraped agents are due too, the alert above says so.
+        expr: >-
+          (max by (job) (tidings_cluster_members_expiring) > 0
+          unless on (job) tidings_store_tls_renewal_timestamp_seconds <= time())
+          or on (job) (tidings:firing{alertname="TidingsMembersExpiring"} > 0 unless on (job) max by (job) (tidings_cluster_members_expiring) == 0)
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The store certificates of some members of cluster {{ $labels.job }} are due for renewal"
+          description: >-
+            Run `tidings doctor`, which names the members, and install the current bundle on them with `tidings setup`.
+
       - alert: TidingsCertificateExpired
         # Prometheus can still scrape such an agent over a connection that it opened earlier.
         expr: >-

@@ -137,6 +137,25 @@ def a_client_that_is_not_scraped_fails(it: SecuredCluster) -> None:
     is_watched = False
 
 
+def a_client_misses_a_renewal(it: SecuredCluster) -> None:
+    it.monitor.has_fault = True
+    shorten_certificates(it, [it.owner], 3600)
+    it.monitor.await_alerts("TidingsMembersExpiring", minutes=10)
+    it.deploy_bundles("tidings init -renew -offline cluster")
+
+
+def a_client_dies_during_an_outage(it: SecuredCluster) -> None:
+    """Once the store is back, the dead client is only a warning."""
+    lost = it.servers[1:]
+    it.lose(*lost)
+    it.monitor.hold_outage()
+    it.monitor.await_alerts("TidingsMembersFailing", minutes=3)
+    it.lose(it.owner)
+    revive(it, *lost)
+    it.monitor.await_state("no alert is critical", lambda: not any(alert.is_critical for alert in it.monitor.firing()), 6 * MINUTE)
+    revive(it, it.owner)
+
+
 def faults_of_one_client(it: SecuredCluster) -> None:
     """Adds a job that scrapes every agent. The job stays, so this drill must be the last."""
     job = {"job_name": "production", "authorization": {"credentials_file": "tidings-token"},
@@ -162,7 +181,8 @@ def faults_of_one_client(it: SecuredCluster) -> None:
 
 
 DRILLS = [healthy_cluster, one_failure_after_another, targets_vanish_during_an_outage, token_replaced_during_an_outage,
-          certificates_expire, https_certificates_expire, store_fills_up, a_client_that_is_not_scraped_fails, faults_of_one_client]
+          certificates_expire, https_certificates_expire, store_fills_up, a_client_that_is_not_scraped_fails,
+          a_client_misses_a_renewal, a_client_dies_during_an_outage, faults_of_one_client]
 
 with cluster(sys.argv[1], None) as site:
     secured = SecuredCluster(site)

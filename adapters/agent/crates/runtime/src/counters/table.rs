@@ -40,6 +40,8 @@ const SECTIONS: &[(&str, &[Row])] = &[
              beyond the first 20, and those that the token may not read"),
         ("cluster.members.failing", Gauge, "members",
             "Members that report failing lookups or store requests when this agent asks them. Reported only by servers from `setup`"),
+        ("cluster.members.expiring", Gauge, "members",
+            "Other members that report a store certificate or CA that is due for renewal or invalid. Reported only by servers from `setup`"),
         ("serf.members.left", Gauge, "members", "Members that left and have not yet been reaped"),
         ("serf.member.join", Counter, "changes", "Number of times a member joined or rejoined"),
         ("serf.member.left", Counter, "changes", "Number of times a member left"),

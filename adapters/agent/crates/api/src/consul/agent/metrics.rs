@@ -60,8 +60,10 @@ async fn collect(api: &ConsulApi, caller: &Caller) -> Vec<Family> {
     gauges.extend(handlers.map(|handlers| ("agent.handlers.waiting", handlers.waiting() as u64)));
     let disk = api.operator.as_ref().and_then(|operator| operator.local.disk_problem());
     gauges.push(("agent.disk.failing", u64::from(disk.is_some())));
-    let failing = api.operator.as_ref().and_then(survey::failing_members);
-    gauges.extend(failing.map(|count| ("cluster.members.failing", count as u64)));
+    if let Some(counts) = api.operator.as_ref().and_then(survey::counts) {
+        gauges.push(("cluster.members.failing", counts.failing as u64));
+        gauges.push(("cluster.members.expiring", counts.expiring as u64));
+    }
     let validity = api.operator.as_ref().and_then(|operator| operator.local.certificates.get()?.validity());
     if let Some(expiry) = validity.map(Validity::expiry) {
         let times = [

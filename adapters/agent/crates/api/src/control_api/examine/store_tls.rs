@@ -6,6 +6,8 @@ use tidings_agent_store::tls::{Distrust, Problem, TlsError};
 
 use super::finding::Finding;
 
+pub(super) const EXPIRING: &str = "store-tls-expiry";
+pub(super) const INVALID: &str = "store-tls";
 /// Any member can claim to be a server.
 const FINDINGS_MAX: usize = 16;
 const RENEW: &str = "Renew the certificate, and run `tidings reload` on its host.";
@@ -20,7 +22,7 @@ pub(super) fn findings(control: &Control) -> Vec<Finding> {
         Ok(expiry) => {
             let seen =
                 format!("The store certificate of {member}, or its CA, is valid only until {}.", expiry.at);
-            Some(Finding::new("store-tls-expiry", vec![member], seen, RENEW))
+            Some(Finding::new(EXPIRING, vec![member], seen, RENEW))
         }
         Err(problem) => {
             let seen = match &problem {
@@ -32,7 +34,7 @@ pub(super) fn findings(control: &Control) -> Vec<Finding> {
                     format!("{member} claims to be a server, but {own} cannot use TLS with it: {problem}.")
                 }
             };
-            Some(Finding::new("store-tls", vec![member], seen, advice(&problem)))
+            Some(Finding::new(INVALID, vec![member], seen, advice(&problem)))
         }
     });
     findings.take(FINDINGS_MAX).collect()
