@@ -301,6 +301,8 @@ class Guide:
             assert host.run("tidings kv get -token-file=cluster/operator.token hello") == "world\n"
             host.rejects("older.token")
             host.rejects("lost.token")
+            # A host that got a new CA before a server did tries that server again within 10 s.
+            until("all servers are verified", lambda host=host: "store-tls" not in host.run("tidings doctor || true"))
         self.deploy()
 
     def older_copy(self) -> None:
@@ -319,6 +321,9 @@ class Guide:
         for flags in "-wait=1m", "":
             late.fails(f"tidings setup {flags} older/client.bundle", "stopped and disabled")
             late.run("! systemctl is-active tidings && ! systemctl is-enabled tidings")
+        # An image may have enabled the service before the agent's first start.
+        late.run("rm -r /etc/tidings/setup /var/lib/tidings/*; systemctl enable tidings")
+        late.fails("tidings setup -wait=1m older/client.bundle", "stopped and disabled")
         late.setup(flags="-wait=1m")
         late.rejects("older/operator.token")
         late.run("tidings leave")

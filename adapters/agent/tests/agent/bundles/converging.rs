@@ -187,7 +187,8 @@ fn doctor_names_a_server_that_the_bundles_no_longer_list() {
     let (pair, ip) = (Pair::start(), own_ip());
     let desk = &pair.desk;
     let install = "tidings setup -dir=s server; tidings setup -dir=h c/client.bundle";
-    desk.script(&format!("tidings init -add-server={ip} c; {install}")).succeeds();
+    desk.script(&format!("tidings init -add-server={ip} c; cp c/{ip}.bundle spare.bundle; {install}"))
+        .succeeds();
     let _spare = desk.start("spare", &format!("c/{ip}.bundle"));
     let is_healthy = || {
         let output = pair.rpc("s", "doctor").run();
@@ -206,4 +207,5 @@ fn doctor_names_a_server_that_the_bundles_no_longer_list() {
             report["findings"].as_array().unwrap().iter().find(|it| it["trouble"] == "unlisted-server");
         finding.is_some_and(|it| it["members"] == serde_json::json!([format!("host-{ip}").replace('.', "-")]))
     });
+    desk.script("tidings setup -dir=spare spare.bundle").succeeds().stdout_has("a server was removed after");
 }

@@ -82,6 +82,11 @@ impl Layout {
         self.certificates().join("restart-pending")
     }
 
+    /// The agent creates its node ID at its first start.
+    pub(super) fn has_agent_run(&self) -> bool {
+        self.data.join("node-id").exists()
+    }
+
     pub(super) fn keyring(&self) -> PathBuf {
         self.data.join("keyring")
     }

@@ -30,9 +30,17 @@ impl fmt::Display for OutdatedBundle {
     }
 }
 
-/// In format 1, no server says what it has replaced, so any later generation may have.
+/// Warns if a later generation may have replaced this bundle's tokens, or removed its server.
 pub(super) fn warn_of_later_generation(bundle: &Bundle, status: &HostStatus, terminal: &mut Terminal<'_>) {
-    let latest = status.servers.values().flatten().map(|it| it.generation).max().unwrap_or(0);
+    let stamps = || status.servers.values().flatten();
+    if bundle.server.is_some() && stamps().any(|it| it.servers_since > Some(bundle.generation)) {
+        terminal.warn(
+            "a server was removed after this bundle was written. If it was this host, run `tidings leave`, disable the \
+             service, and wipe the disk. Otherwise, install the current bundle",
+        );
+    }
+    // In format 1, no server says what it has replaced, so any later generation may have.
+    let latest = stamps().map(|it| it.generation).max().unwrap_or(0);
     if bundle.history.is_none() && latest > bundle.generation {
         terminal.warn(format_args!(
             "a server has generation {latest}, so this bundle may have tokens that were replaced. Install the current bundle"

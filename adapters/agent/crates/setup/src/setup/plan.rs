@@ -48,7 +48,7 @@ impl<'a> Plan<'a> {
         let earlier = Record::load_all(layout)?;
         let record = Record::next(&earlier, bundle, layout)?;
         // A backup may have been restored into the directory, which creates neither file.
-        if earlier.is_empty() && (layout.keyring().exists() || layout.data.join("node-id").exists()) {
+        if earlier.is_empty() && (layout.keyring().exists() || layout.has_agent_run()) {
             return Err(error(format_args!(
                 "this host has an agent that was not set up from a bundle, so it may belong to another cluster. {}",
                 how_to_reset(layout)

@@ -50,7 +50,7 @@ pub(super) fn template_toward(servers: &[IpAddr], layout: &Layout) -> Option<Str
     // A server whose name has both IP versions advertises IPv4.
     let template = template_for(sources.into_iter().min_by_key(IpAddr::is_ipv6)?)?;
     // The address of an agent that has run may be reachable by another route, and firewall rules may name it.
-    let is_new = !layout.data.join("node-id").exists();
+    let is_new = !layout.has_agent_run();
     let selected = resolve_with_port(&template, 0).ok()?.ip();
     (is_new || is_in_snapshot(&layout.data.join("snapshot"), selected)).then_some(template)
 }
