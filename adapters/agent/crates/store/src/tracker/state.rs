@@ -127,7 +127,8 @@ impl fmt::Display for Away {
                 let host = Quoted(&self.host);
                 return write!(
                     f,
-                    "the store host {host} could not be verified with TLS. Check 'store_tls' and the certificates on both agents"
+                    "the store host {host} could not be verified with TLS. Check 'store_tls' and the certificates on both \
+                     agents, and that this agent can reach that host's gossip port over TCP"
                 );
             }
             AwayCause::LostFromMemory => {
