@@ -529,6 +529,23 @@ tests:
     promql_expr_test:
       - { expr: 'count_over_time(ALERTS{severity="critical"}[15m])', eval_time: 15m, exp_samples: [] }
 
+  - name: a restart prevents an alert only if it ends the errors before the alert fires
+    interval: 15s
+    input_series:
+      - { series: 'tidings_serf_members{job="j", instance="repaired"}', values: "3x60" }
+      - { series: 'tidings_dns_denied{job="j", instance="repaired"}', values: "0x3 10+10x8 0x40" }
+      - { series: 'tidings_http_requests{job="j", instance="repaired", route="/v1/kv/*", status="500"}', values: "_x3 10+10x8 stale" }
+      - { series: 'up{job="j", instance="broken"}', values: "1x60" }
+      - { series: 'tidings_serf_members{job="j", instance="broken"}', values: "3x60" }
+      - { series: 'tidings_dns_denied{job="j", instance="broken"}', values: "0x3 10+10x8 0 10+10x10 0x3 10+10x20" }
+      - series: 'tidings_http_requests{job="j", instance="broken", route="/v1/kv/*", status="500"}'
+        values: "_x3 10+10x8 stale 10+10x10 stale _x3 10+10x20"
+    promql_expr_test:
+      - { expr: 'count_over_time(ALERTS{instance="repaired", alertstate="firing"}[10m])', eval_time: 10m, exp_samples: [] }
+      - expr: count by (instance) (ALERTS{alertname=~"TidingsDnsDenied|TidingsRequestsFailing", alertstate="firing"})
+        eval_time: 6m30s
+        exp_samples: [{ labels: '{instance="broken"}', value: 2 }]
+
   - name: an unavailable service that loses its last instance stays unavailable
     interval: 1m
     input_series:

@@ -272,8 +272,10 @@ groups:
 
       - alert: TidingsRequestsFailing
         # A bad request can also get status 500, so any other response on the route counts as proof that it works.
+        # Errors from before a restart do not start the alert, but they keep it firing.
         expr: >-
-          tidings:route_failing > 0 and min_over_time(tidings:route_failing[2m]) > 0 and tidings:route_failing offset 2m > 0
+          (tidings:route_failing > 0 and min_over_time(tidings:route_failing[2m]) > 0 and tidings:route_failing offset 2m > 0
+          and on (job, instance, route) (tidings_http_requests{status=~"5.."} or tidings:firing{alertname="TidingsRequestsFailing"} > 0))
           or on (job, instance) (tidings:firing{alertname="TidingsRequestsFailing"} > 0 unless on (job, instance) tidings_serf_members)
         for: 1m
         labels:
@@ -297,8 +299,10 @@ groups:
             Run `tidings doctor`, which names the members and the cause.
 
       - alert: TidingsDnsDenied
+        # Errors from before a restart do not start the alert, but they keep it firing.
         expr: >-
-          rate(tidings_dns_denied[2m]) > 0 and rate(tidings_dns_denied[2m] offset 2m) > 0
+          (rate(tidings_dns_denied[2m]) > 0 and rate(tidings_dns_denied[2m] offset 2m) > 0
+          and on (job, instance) (tidings_dns_denied > 0 or tidings:firing{alertname="TidingsDnsDenied"} > 0))
           or on (job, instance) (tidings:firing{alertname="TidingsDnsDenied"} > 0 unless on (job, instance) tidings_serf_members)
         for: 1m
         labels:

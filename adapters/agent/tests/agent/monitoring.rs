@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use tidings_test_support::process::ps_column;
 
 use crate::store_tls::{CA, SERVER, create_certificates, settings};
-use crate::support::wait::poll;
+use crate::support::wait::{poll, until};
 use crate::support::{Agent, Http as _, access};
 
 const PAGE: &str = include_str!("../../docs/monitoring.md");
@@ -79,7 +79,12 @@ fn alerts_and_dashboard_use_served_metrics_according_to_their_type() {
         for (at, _) in text.match_indices("tidings_") {
             let name = metric_at(&text[at..], &served);
             let (kind, _) = served.get(name).unwrap_or_else(|| panic!("{file}: {name} is not served"));
-            assert_eq!(text[..at].ends_with("rate("), kind != "gauge", "{file}: {name} is a {kind}");
+            // As a filter, a counter says whether anything has happened since the agent started.
+            let is_filter = text[..at].rsplit('\n').next().is_some_and(|line| {
+                line.trim_start().starts_with("and on (job, instance") && line.ends_with(") (")
+            });
+            let is_counted = text[..at].ends_with("rate(") || is_filter;
+            assert_eq!(is_counted, kind != "gauge", "{file}: {name} is a {kind}");
             used.insert(name);
         }
         assert!(used.len() >= least, "{file}: {used:?}");
@@ -213,16 +218,19 @@ fn labels_are_limited_escaped_and_hidden_from_tokens_that_may_not_read_them() {
 
 #[test]
 fn a_service_that_vanishes_while_it_is_down_is_reported_until_it_returns() {
-    let agent = Agent::named("alpha").start();
-    let register = |service| agent.put("/v1/agent/service/register", service).send().ok();
-    register(json!({"Name": "web", "Check": {"TTL": "1h"}}));
-    register(json!({"Name": "retired"}));
+    let mut agent = Agent::named("alpha").data_dir().start();
+    let register = |agent: &Agent, service| agent.put("/v1/agent/service/register", service).send().ok();
+    register(&agent, json!({"Name": "web", "Check": {"TTL": "1h"}}));
+    register(&agent, json!({"Name": "retired"}));
     wait_for_values(&agent, &[(r#"catalog_service_down{service="web"}"#, 1), ("catalog_services", 2)]);
     for name in ["web", "retired"] {
         agent.put(&format!("/v1/agent/service/deregister/{name}"), "").send().ok();
     }
     wait_for_values(&agent, &[(r#"catalog_service_vanished{service="web"}"#, 1), ("catalog_services", 0)]);
     assert!(!agent.get("/metrics").send().text().contains(r#"{service="retired"}"#));
-    register(json!({"Name": "web"}));
+    until("the list is saved", || agent.path("alpha/unavailable-services.json").exists());
+    agent.restart("KILL");
+    wait_for_values(&agent, &[(r#"catalog_service_vanished{service="web"}"#, 1)]);
+    register(&agent, json!({"Name": "web"}));
     agent.get("/metrics").until(|response| !response.text().contains(r#"{service="web"}"#));
 }

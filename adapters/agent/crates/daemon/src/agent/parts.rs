@@ -166,6 +166,9 @@ impl BoundParts {
         control.store().tls().install(self.store_tls);
         self.agent_tokens.install(control.gate());
         operator.local.disk.get_or_init(|| self.disk);
+        if let Some(dir) = &registry.data_dir {
+            operator.local.vanished_services.keep_in(dir);
+        }
         let mut parts = Parts {
             store: self.store.backend,
             writer: self.writer,

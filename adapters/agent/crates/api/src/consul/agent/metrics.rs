@@ -7,7 +7,6 @@ use tidings_agent_access::{Caller, Resource};
 use tidings_agent_runtime::counters;
 use tidings_agent_runtime::counters::family::{self, Family, NAMES_MAX, Reading};
 use tidings_agent_runtime::env;
-use tidings_agent_runtime::util::mutex::lock;
 use tidings_agent_runtime::version::{VERSION, commit};
 use tidings_agent_web::request::Request;
 use tidings_agent_web::response::{Body, Response};
@@ -161,8 +160,9 @@ fn catalog_metrics(api: &ConsulApi, caller: &Caller) -> impl Iterator<Item = Fam
     let is_visible = |name: &str| caller.sees(Resource::Service, name);
     let down = by_name("catalog.service.down", "service", &unavailable, is_visible);
     let vanished = api.operator.as_ref().map(|operator| {
-        let mut known = lock(&operator.local.vanished_services);
-        by_name("catalog.service.vanished", "service", &known.update(&names, &unavailable), is_visible)
+        let vanished = operator.local.vanished_services.update(&names, &unavailable);
+        let vanished = vanished.iter().map(String::as_str).collect();
+        by_name("catalog.service.vanished", "service", &vanished, is_visible)
     });
     gauges.map(Family::gauge).into_iter().chain([down]).chain(vanished)
 }

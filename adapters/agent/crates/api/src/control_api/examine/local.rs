@@ -65,13 +65,13 @@ pub struct LocalState {
     pub watches: OnceLock<WatchStatuses>,
     pub log_file: OnceLock<LogFileProblem>,
     pub disk: OnceLock<DiskStatus>,
+    pub vanished_services: VanishedServices,
     pub(crate) store: OnceLock<Weak<StoreService>>,
     /// Set in Consul mode.
     pub(crate) consul_stats: OnceLock<Box<dyn Fn() -> Sections + Send + Sync>>,
     pub(super) self_check: Recent<SelfCheck>,
     pub(super) member_checks: Recent<Results>,
     pub(super) survey: Survey,
-    pub(crate) vanished_services: Mutex<VanishedServices>,
 }
 
 impl LocalState {
