@@ -321,8 +321,8 @@ class Guide:
         for flags in "-wait=1m", "":
             late.fails(f"tidings setup {flags} older/client.bundle", "stopped and disabled")
             late.run("! systemctl is-active tidings && ! systemctl is-enabled tidings")
-        # An image may have enabled the service before the agent's first start.
-        late.run("rm -r /etc/tidings/setup /var/lib/tidings/*; systemctl enable tidings")
+        # Configuration management may enable the service before each run.
+        late.run("systemctl enable tidings")
         late.fails("tidings setup -wait=1m older/client.bundle", "stopped and disabled")
         late.setup(flags="-wait=1m")
         late.rejects("older/operator.token")

@@ -84,16 +84,14 @@ pub async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8, Failur
         }
         return preview(&bundle, &layout, unit, terminal).await.map(|()| 0);
     }
-    let is_unused = !layout.has_agent_run() || unit.is_some_and(|it| !it.is_enabled);
     let action = install(&bundle, &layout, unit, terminal).await?;
-    // An agent that was already running may have clients, even if no earlier run succeeded.
-    let is_new = action == Action::Start && is_unused;
     let Some(status) = verify(&bundle, &layout, action, flags.wait, terminal).await? else { return Ok(0) };
     match OutdatedBundle::find(&bundle, &status) {
-        // A replaced token could control the whole cluster through this host, and nothing depends on the host yet.
-        Some(why) if is_new => {
+        // A replaced token could control the whole cluster through this host. The cluster does not depend on an agent
+        // that was down or had no peers, but any other may have clients.
+        Some(why) if matches!(action, Action::Start | Action::StopAndStart(_)) => {
             systemctl(&["disable", "--now"]).await?;
-            return Err(error(format_args!("the new agent was stopped and disabled, because {why}")));
+            return Err(error(format_args!("the agent was stopped and disabled, because {why}")));
         }
         Some(why) if flags.wait.is_some() => return Err(error(why)),
         Some(why) => terminal.warn(why),
