@@ -546,6 +546,59 @@ tests:
         eval_time: 6m30s
         exp_samples: [{ labels: '{instance="broken"}', value: 2 }]
 
+  - name: denied queries cause no alert while most queries succeed
+    interval: 15s
+    input_series:
+      - { series: 'tidings_dns_denied{job="j", instance="two restarts"}', values: "0x3 2x7 4x30" }
+      - { series: 'tidings_dns_domain_query{job="j", instance="two restarts"}', values: "0+100x3 50+100x7 50+100x30" }
+      - { series: 'tidings_dns_denied{job="j", instance="repaired"}', values: "0x3 100+100x7 2x30" }
+      - { series: 'tidings_dns_domain_query{job="j", instance="repaired"}', values: "0+100x11 100+100x30" }
+      - { series: 'tidings_dns_denied{job="j", instance="broken"}', values: "0x3 100+100x38" }
+      - { series: 'tidings_dns_domain_query{job="j", instance="broken"}', values: "0+100x42" }
+    promql_expr_test:
+      - expr: count by (instance) (count_over_time(ALERTS{alertname="TidingsDnsDenied", alertstate="firing"}[10m]))
+        eval_time: 10m
+        exp_samples: [{ labels: '{instance="broken"}', value: 1 }]
+
+  - name: the delay of an alert does not start again after a gap in the metrics
+    interval: 1m
+    input_series:
+      - { series: 'up{job="short", instance="a"}', values: "1x7 0 1x15" }
+      - { series: 'tidings_serf_members{job="short", instance="a"}', values: "3x7 stale 3x15" }
+      - { series: 'tidings:members_alive{job="short", instance="a"}', values: "1x7 stale 1x15" }
+      - { series: 'tidings:members_alive{job="short", instance="b"}', values: "2x7 stale 2x15" }
+      - { series: 'tidings_cluster_members_failing{job="short", instance="a"}', values: "1x7 stale 1x15" }
+      - { series: 'tidings_catalog_service_down{job="short", instance="a"}', values: "0x7 stale 0x15" }
+      - { series: 'tidings_catalog_service_down{job="short", instance="a", service="web"}', values: "1x7 stale 1x15" }
+      - { series: 'tidings_dns_denied{job="short", instance="a"}', values: "0+10x7 stale 500+10x15" }
+      - { series: 'tidings_http_requests{job="short", instance="a", route="/v1/kv/*", status="500"}', values: "0+10x7 stale 500+10x15" }
+      - { series: 'up{job="long", instance="a"}', values: "1x7 0x2 1x15" }
+      - { series: 'tidings_serf_members{job="long", instance="a"}', values: "3x7 stale _x2 3x15" }
+      - { series: 'tidings:members_alive{job="long", instance="a"}', values: "1x7 stale _x2 1x15" }
+      - { series: 'tidings:members_alive{job="long", instance="b"}', values: "2x7 stale _x2 2x15" }
+      - { series: 'tidings_cluster_members_failing{job="long", instance="a"}', values: "1x7 stale _x2 1x15" }
+      - { series: 'tidings_catalog_service_down{job="long", instance="a"}', values: "0x7 stale _x2 0x15" }
+      - { series: 'tidings_catalog_service_down{job="long", instance="a", service="web"}', values: "1x7 stale _x2 1x15" }
+      - { series: 'tidings_dns_denied{job="long", instance="a"}', values: "0+10x7 stale _x2 500+10x15" }
+      - { series: 'tidings_http_requests{job="long", instance="a", route="/v1/kv/*", status="500"}', values: "0+10x7 stale _x2 500+10x15" }
+    promql_expr_test:
+      # Each of the five alerts fires at all 12 evaluations.
+      - expr: count by (job) (count_over_time(ALERTS{severity="critical", alertstate="firing"}[11m30s]) == 12)
+        eval_time: 18m
+        exp_samples: [{ labels: '{job="short"}', value: 5 }, { labels: '{job="long"}', value: 5 }]
+
+  - name: a service stays unavailable while its host reboots
+    interval: 1m
+    input_series:
+      - { series: 'tidings_serf_members{job="j", instance="a"}', values: "3x15" }
+      - { series: 'tidings_catalog_service_down{job="j", instance="a"}', values: "0x15" }
+      - { series: 'tidings_catalog_service_down{job="j", instance="a", service="web"}', values: "1x4 stale _ 1x8" }
+      - { series: 'tidings_catalog_service_vanished{job="j", instance="a", service="web"}', values: "_x5 1 1 stale" }
+    promql_expr_test:
+      - expr: sum(count_over_time(ALERTS{alertname="TidingsServiceUnavailable", alertstate="firing"}[9m30s]))
+        eval_time: 13m
+        exp_samples: [{ labels: '{}', value: 10 }]
+
   - name: an unavailable service that loses its last instance stays unavailable
     interval: 1m
     input_series:

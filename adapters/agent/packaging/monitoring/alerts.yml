@@ -5,7 +5,8 @@
 # while the agents that could clear it are not reporting. In that case, $labels.alertname is set and $value has no meaning.
 #
 # A restart of Prometheus starts a short `for` again, and Alertmanager drops an alert after three to four minutes without news.
-# Critical alerts therefore have a `for` of at most one minute, and any longer delay is part of their expression.
+# Critical alerts therefore have a `for` of at most one minute, and any longer delay is part of their expression. That delay does
+# not apply to an alert that is already firing, or a gap in the metrics would resolve it a few minutes later.
 groups:
   - name: tidings
     rules:
@@ -74,7 +75,9 @@ groups:
 
       - alert: TidingsClusterSplit
         expr: >-
-          min_over_time(tidings:cluster_split[4m]) > 0 and tidings:cluster_split offset 4m > 0
+          (tidings:cluster_split > 0
+          and on (job) (min_over_time(tidings:cluster_split[4m]) > 0 and tidings:cluster_split offset 4m > 0
+          or tidings:firing{alertname="TidingsClusterSplit"} > 0))
           or on (job) (tidings:firing{alertname="TidingsClusterSplit"} > 0 unless on (job) tidings_serf_members)
         for: 1m
         labels:
@@ -272,11 +275,13 @@ groups:
 
       - alert: TidingsRequestsFailing
         # A bad request can also get status 500, so any other response on the route counts as proof that it works.
-        # Errors from before a restart do not start the alert, but they keep it firing.
+        # Errors from before a restart do not start the alert. After a gap, a rate needs a minute of new samples.
         expr: >-
           (tidings:route_failing > 0 and min_over_time(tidings:route_failing[2m]) > 0 and tidings:route_failing offset 2m > 0
-          and on (job, instance, route) (tidings_http_requests{status=~"5.."} or tidings:firing{alertname="TidingsRequestsFailing"} > 0))
-          or on (job, instance) (tidings:firing{alertname="TidingsRequestsFailing"} > 0 unless on (job, instance) tidings_serf_members)
+          and on (job, instance, route) (tidings_http_requests{status=~"5.."}))
+          or (tidings:route_failing > 0 and on (job, instance, route) tidings:firing{alertname="TidingsRequestsFailing"} > 0)
+          or on (job, instance) (tidings:firing{alertname="TidingsRequestsFailing"} > 0
+          unless on (job, instance) (tidings_serf_members and tidings_serf_members offset 1m))
         for: 1m
         labels:
           severity: critical
@@ -299,11 +304,15 @@ groups:
             Run `tidings doctor`, which names the members and the cause.
 
       - alert: TidingsDnsDenied
-        # Errors from before a restart do not start the alert, but they keep it firing.
+        # A bad token fails all queries, whereas a healthy agent denies only a few while it starts. Restarts and gaps are
+        # handled as in TidingsRequestsFailing.
         expr: >-
-          (rate(tidings_dns_denied[2m]) > 0 and rate(tidings_dns_denied[2m] offset 2m) > 0
-          and on (job, instance) (tidings_dns_denied > 0 or tidings:firing{alertname="TidingsDnsDenied"} > 0))
-          or on (job, instance) (tidings:firing{alertname="TidingsDnsDenied"} > 0 unless on (job, instance) tidings_serf_members)
+          (rate(tidings_dns_denied[2m]) > 0
+          and on (job, instance) (tidings_dns_denied > 0 and rate(tidings_dns_denied[2m] offset 2m) > 0
+          or tidings:firing{alertname="TidingsDnsDenied"} > 0)
+          unless 2 * rate(tidings_dns_denied[2m]) < rate(tidings_dns_domain_query[2m]))
+          or on (job, instance) (tidings:firing{alertname="TidingsDnsDenied"} > 0
+          unless on (job, instance) (tidings_serf_members and tidings_serf_members offset 1m))
         for: 1m
         labels:
           severity: critical
@@ -352,7 +361,8 @@ groups:
 
       - alert: TidingsServiceUnavailable
         expr: >-
-          tidings:service_down and tidings:service_down offset 1m
+          (tidings:service_down
+          and on (job, service) (tidings:service_down offset 1m or tidings:firing{alertname="TidingsServiceUnavailable"} > 0))
           or on (job, service) (tidings:firing{alertname="TidingsServiceUnavailable"} > 0
           and on (job, service) (tidings_catalog_service_vanished > 0))
           or on (job) (tidings:firing{alertname="TidingsServiceUnavailable"} > 0 unless on (job) tidings_serf_members)
