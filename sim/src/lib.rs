@@ -307,6 +307,10 @@
 // Some private helpers, such as the filters for traces, serve only the command line.
 #![cfg_attr(not(feature = "cli"), allow(dead_code))]
 
+// This comes first, so that all other modules see its macro.
+#[macro_use]
+mod invariant;
+
 mod actor;
 mod actor_test;
 pub mod build;

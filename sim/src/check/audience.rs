@@ -65,6 +65,6 @@ impl Audiences {
              node",
             query.name
         );
-        cx.violation("S4 query", "", what)
+        cx.violation(invariant!(S4), "", what)
     }
 }

@@ -15,7 +15,7 @@ use crate::rider::Rider;
 use crate::watch::{Observation, Violation, exercised};
 use crate::world::World;
 
-const NAME: &str = "M15 conflict";
+const NAME: &str = invariant!(M15);
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Conflicts {

@@ -101,6 +101,6 @@ impl Deferred {
             claim.update,
             held.state()
         );
-        cx.violation("M3 precedence", name, what)
+        cx.violation(invariant!(M3), name, what)
     }
 }

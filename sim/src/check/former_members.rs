@@ -21,8 +21,8 @@ pub(super) const fn shares_departures(config: &Config) -> bool {
 
 /// Runs until the hosts in `living`, which can all reach each other, agree.
 pub(crate) fn agree<R: Rider>(cluster: &mut Cluster<R>, living: &[HostId]) -> Result<(), Violation> {
-    wait(cluster, living, "L13 former members", shares_departures, compare_members)?;
-    wait(cluster, living, "R11 failed members' records", |config| config.registry.enabled, compare_records)
+    wait(cluster, living, invariant!(L13), shares_departures, compare_members)?;
+    wait(cluster, living, invariant!(R11), |config| config.registry.enabled, compare_records)
 }
 
 fn wait<R: Rider>(

@@ -268,7 +268,7 @@ impl Liveness {
                     stopped.name(),
                     machine.name()
                 );
-                return violation(world, "L1 completeness", at, stopped.name(), what);
+                return violation(world, invariant!(L1), at, stopped.name(), what);
             }
         }
         None
@@ -296,7 +296,7 @@ impl Liveness {
             "{member} is running and reachable, but {} has considered it suspect or failed since {made}",
             world.host(at).name()
         );
-        violation(world, "L4 refutation", at, member, what)
+        violation(world, invariant!(L4), at, member, what)
     }
 
     fn healed<R: Rider>(&self, world: &World<R>, made: Time) -> Option<Violation> {
@@ -310,7 +310,7 @@ impl Liveness {
             "{member} is running and no fault has been active since {made}, but {name} still considers that member \
              failed"
         );
-        violation(world, "L3 heal", *at, member, what)
+        violation(world, invariant!(L3), *at, member, what)
     }
 
     fn joined<R: Rider>(
@@ -331,7 +331,7 @@ impl Liveness {
         let (at_name, of_name) = (world.host(at).name(), world.host(of).name());
         let what =
             format!("{} joined at {made}, but {at_name} still does not know about {of_name}", machine.name());
-        violation(world, "L9 join", at, of_name, what)
+        violation(world, invariant!(L9), at, of_name, what)
     }
 
     /// Finds a pair of the newcomer and a member of the contact's view in which the first host does not know the

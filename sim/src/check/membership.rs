@@ -175,7 +175,7 @@ impl Membership {
              incarnation {issued}",
             scene.names.text(member)
         );
-        scene.cx.violation("M2 owner-only incarnation", scene.names.text(member), what)
+        scene.cx.violation(invariant!(M2), scene.names.text(member), what)
     }
 
     /// Checks a change to one member's entry in a host's view.
@@ -201,7 +201,7 @@ impl Membership {
             exercised!(cx, M6);
             if !seen.leaving && new.state() != State::Alive {
                 return cx.violation(
-                    "M6 self is alive",
+                    invariant!(M6),
                     name,
                     format!(
                         "the node is running and is not leaving, but its own state in its member list is \
@@ -229,7 +229,7 @@ impl Membership {
                      {issued}",
                     new.incarnation()
                 );
-                return cx.violation("M2 owner-only incarnation", name, what);
+                return cx.violation(invariant!(M2), name, what);
             }
             if let Some(found) = self.tags(scene, id, held, new) {
                 return Some(found);
@@ -278,11 +278,11 @@ impl Membership {
             new.name(),
             describe_tags(&new.tags())
         );
-        scene.cx.violation("S7 tags", new.name(), what)
+        scene.cx.violation(invariant!(S7), new.name(), what)
     }
 }
 
-const EVENTS: &str = "M16 events match state";
+const EVENTS: &str = invariant!(M16);
 
 /// M16: once all events are delivered, they match the view.
 fn check_events_match(cx: CheckContext<'_>, seen: &HostState, id: NameId, new: &Member) -> Option<Violation> {
@@ -383,7 +383,7 @@ pub(super) fn on_trace<R>(
             if let (Some(State::Left), State::Suspect | State::Dead) = (before, after) {
                 let what =
                     format!("{member} had left the cluster, but the node changed its state to {after:?}");
-                return cx.violation("M5 left stays left", member, what);
+                return cx.violation(invariant!(M5), member, what);
             }
             let legal = match (before, after) {
                 (None | Some(State::Forgotten), after) => *after == State::Alive,
@@ -398,7 +398,7 @@ pub(super) fn on_trace<R>(
                     "the node changed the state of {member} from {before:?} to {after:?}, which the protocol does not \
                      allow"
                 );
-                return cx.violation("M3 precedence", member, what);
+                return cx.violation(invariant!(M3), member, what);
             }
             let doubt = seen.suspicions.remove(&names.id(member));
             // With a registry, a member that a peer reports as gone is also declared dead when it ignores pings.
@@ -449,7 +449,7 @@ pub(super) fn on_trace<R>(
                 return None;
             }
             cx.violation(
-                "M12 LHM bounds",
+                invariant!(M12),
                 "",
                 format!("the node's local health score is {after}, but the score must stay below {most}"),
             )

@@ -28,7 +28,7 @@ pub(super) fn over(
     mut holdings: impl Iterator<Item = ResourceUsage>,
 ) -> Option<Violation> {
     let found = holdings.find(ResourceUsage::is_over)?;
-    cx.violation("L7 bounded memory", "", found.to_string())
+    cx.violation(invariant!(L7), "", found.to_string())
 }
 
 #[cfg(test)]
@@ -50,9 +50,6 @@ mod tests {
         let holding = |held| ResourceUsage { what: "event queue", held, most: 10 };
         assert_eq!(over(cx, [holding(0), holding(10)].into_iter()), None);
         let found = over(cx, [holding(10), holding(11)].into_iter()).unwrap();
-        assert_eq!(
-            (&*found.invariant, &*found.what),
-            ("L7 bounded memory", "event queue: 11 in use (limit: 10)")
-        );
+        assert_eq!((&*found.invariant, &*found.what), (invariant!(L7), "event queue: 11 in use (limit: 10)"));
     }
 }

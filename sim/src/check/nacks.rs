@@ -15,7 +15,7 @@ use crate::machine::host::Host;
 use crate::net::HostId;
 use crate::watch::{Violation, exercised};
 
-const NAME: &str = "M14 nack timing";
+const NAME: &str = invariant!(M14);
 /// How late a timer may fire.
 const ALLOWANCE: Duration = Duration::from_millis(1);
 

@@ -17,7 +17,7 @@ use crate::rider::Rider;
 use crate::watch::{Observation, Violation, exercised};
 use crate::world::World;
 
-const NAME: &str = "S9 old news";
+const NAME: &str = invariant!(S9);
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct OldNews {

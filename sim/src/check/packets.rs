@@ -74,7 +74,7 @@ impl Packets {
         exercised!(cx, M11);
         if size > limit {
             let what = format!("the node sent a datagram of {size} bytes; the limit is {limit}");
-            return cx.violation("M11 packet bound", "", what);
+            return cx.violation(invariant!(M11), "", what);
         }
         let hash = LazyCell::new(|| hash(payload));
         if scene.tainted.watch() {
@@ -116,7 +116,7 @@ impl Packets {
                 "the node pinged a member that it suspects, but left out the suspect message that lets the \
                 member refute the suspicion"
                     .into();
-            return cx.violation("M13 buddy", scene.names.text(target), what);
+            return cx.violation(invariant!(M13), scene.names.text(target), what);
         }
         let claim_count = claims().count();
         seen.last_hash = (claim_count == statements.len()).then_some(hash);
@@ -201,7 +201,7 @@ fn check_buddy<R>(
         return None;
     }
     cx.violation(
-        "M13 buddy",
+        invariant!(M13),
         ping.node,
         "the node pinged a member that it suspects, but left out the suspect message that lets the member refute the \
          suspicion".into(),

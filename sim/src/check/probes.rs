@@ -100,7 +100,7 @@ pub(super) fn on_trace<R>(
                 let what = format!(
                     "the node ended probe {seq}, which was not in progress; probe in progress: {running}"
                 );
-                return cx.violation("M8 one probe", target, what);
+                return cx.violation(invariant!(M8), target, what);
             };
             if *result == ProbeResult::Acked {
                 return None;
@@ -128,7 +128,7 @@ pub(super) fn on_trace<R>(
                 "the node sent the same update {transmits} times, but the retransmit limit for a cluster of \
                      {most} members is {limit}"
             );
-            cx.violation("M10 retransmit limit", "", what)
+            cx.violation(invariant!(M10), "", what)
         }
         _ => None,
     }
@@ -143,7 +143,7 @@ fn started<R>(
     target: &Arc<str>,
     seq: u32,
 ) -> Option<Violation> {
-    const ONE: &str = "M8 one probe";
+    const ONE: &str = invariant!(M8);
     let node = host.node()?;
     let view = node.members();
     exercised!(cx, M8);
@@ -198,7 +198,7 @@ fn started<R>(
         "the node took {gap} probes to get back to {target}; a round should take fewer than twice the number of live \
          members ({most}) plus the number of new members ({came})"
     );
-    cx.violation("M9 round robin", target, what)
+    cx.violation(invariant!(M9), target, what)
 }
 
 /// M12: checks the duration of a probe phase. Local health lengthens it up to a bound; only a closed port shortens it.
@@ -220,7 +220,7 @@ fn stretched<R>(
     let what = format!(
         "the node {what} {took:?} after it pinged {target}; the expected delay is between {least:?} and {most:?}"
     );
-    cx.violation("M12 LHM bounds", target, what)
+    cx.violation(invariant!(M12), target, what)
 }
 
 /// How many times an update may be sent in a cluster of `n` members.

@@ -38,7 +38,7 @@ pub(crate) fn last<R: Rider>(
     let most = QUIET_PACKETS * probes.sum::<f64>();
     if rate > most {
         let what = format!("the idle cluster sends {rate:.1} packets per second; the limit is {most:.1}");
-        return Err(violation(cluster, "L5 quiescence", living[0], what));
+        return Err(violation(cluster, invariant!(L5), living[0], what));
     }
     for (host, before) in living.iter().copied().zip(before) {
         at_rest(cluster, host, living, before, tainted)?;
@@ -109,7 +109,7 @@ fn at_rest<R: Rider>(
     if let Some((_, event)) = machine.events()[events_before..].iter().find(of_members) {
         return Err(violation(
             cluster,
-            "L6 no livelock",
+            invariant!(L6),
             host,
             format!("the cluster is idle, but the node still delivered a member event: {event:?}"),
         ));
@@ -125,13 +125,13 @@ fn at_rest<R: Rider>(
              0",
             stats.health_score
         );
-        return Err(violation(cluster, "L6 no livelock", host, what));
+        return Err(violation(cluster, invariant!(L6), host, what));
     }
     let queued = queued(&stats);
     if queued > 0 {
         return Err(violation(
             cluster,
-            "L5 quiescence",
+            invariant!(L5),
             host,
             format!(
                 "the node's gossip queues still hold {queued} messages after an idle period, but should be empty"
@@ -167,7 +167,7 @@ fn agree_on_time<R: Rider>(cluster: &mut Cluster<R>, living: &[HostId]) -> Resul
             let what = format!(
                 "the node's Lamport clock for events is stuck at {least}, while another node's clock has reached {most}"
             );
-            return Err(violation(cluster, "L2 convergence", behind, what));
+            return Err(violation(cluster, invariant!(L2), behind, what));
         }
         cluster.try_run(10 * POLL_INTERVAL)?;
     }
@@ -189,7 +189,7 @@ fn spread<R: Rider>(cluster: &mut Cluster<R>, living: &[HostId]) -> Result<(), V
     if let Some(host) = living.iter().find(|host| cluster.user_events(**host, &name).len() != 1) {
         return Err(violation(
             cluster,
-            "L8 spread",
+            invariant!(L8),
             *host,
             "a user event did not reach the node, although no fault was active".into(),
         ));
@@ -218,7 +218,7 @@ fn spread<R: Rider>(cluster: &mut Cluster<R>, living: &[HostId]) -> Result<(), V
         };
         return Err(violation(
             cluster,
-            "S4 query",
+            invariant!(S4),
             *host,
             format!("the node {did}; no fault was active at the time"),
         ));
@@ -245,7 +245,7 @@ mod tests {
         cluster.run(Duration::from_secs(1));
         assert_eq!(agree_on_time(&mut cluster, &[0, 1, 2]), Ok(()));
         let found = agree_on_time(&mut cluster, &[0, 1, 2, 3]).unwrap_err();
-        assert_eq!((&*found.invariant, &*found.members), ("L2 convergence", &["n3".to_owned()][..]));
+        assert_eq!((&*found.invariant, &*found.members), (invariant!(L2), &["n3".to_owned()][..]));
         assert_eq!(agree_on_time(cluster.heal(), &[0, 1, 2, 3]), Ok(()));
     }
 
@@ -260,6 +260,6 @@ mod tests {
         let mut payload = Vec::new();
         Suspect { incarnation: 1, node: "n2", from: "n1" }.encode(&mut payload);
         cluster.inject(address(1), 0, &payload);
-        assert_eq!(rest(&cluster), Err("L5 quiescence".into()));
+        assert_eq!(rest(&cluster), Err(invariant!(L5).into()));
     }
 }

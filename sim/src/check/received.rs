@@ -116,7 +116,7 @@ pub(super) fn ignored<R>(
             "the node received `{update}` about itself at incarnation {incarnation}, but did not refute the message: \
              its own incarnation is still {own}"
         );
-        return cx.violation("M6 self is alive", "", what);
+        return cx.violation(invariant!(M6), "", what);
     }
     let held = held.map_or("no entry for that member".into(), |(state, at)| {
         format!("the state {state:?} at incarnation {at}")
@@ -125,7 +125,7 @@ pub(super) fn ignored<R>(
         "the node received `{update}` about {name} at incarnation {incarnation}, but did not apply the message: \
              its member list still has {held}"
     );
-    cx.violation("M3 precedence", name, what)
+    cx.violation(invariant!(M3), name, what)
 }
 
 /// Whether a member's entry reflects this claim or a newer one.

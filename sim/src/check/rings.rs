@@ -115,7 +115,7 @@ impl Rings {
             if copies.to.contains(&to) && !is_shared(world.host(cx.host).node()?.members(), to) {
                 let after = cx.world_time.since(copies.since);
                 let what = format!("the node sent the same update to the same member twice, {after:?} apart");
-                return cx.violation("M18 told once", &world.name_at(to), what);
+                return cx.violation(invariant!(M18), &world.name_at(to), what);
             }
             copies.to.push(to);
             let most = if gossiped.hops == 0 { FAN_OUT + ORIGINATOR_EXTRA } else { FAN_OUT };
@@ -140,7 +140,7 @@ impl Rings {
                 let what = format!(
                     "the node sent the same update to {living} members, but ring gossip allows at most {most}"
                 );
-                return cx.violation("M18 told once", "", what);
+                return cx.violation(invariant!(M18), "", what);
             }
         }
         None
@@ -163,7 +163,7 @@ impl Rings {
         let held = node.members().get(&name).filter(|held| held.addr() == to);
         if held.is_some_and(|held| !held.identity().on_rings()) && !is_shared(node.members(), to) {
             return cx.violation(
-                "M19 digests",
+                invariant!(M19),
                 &name,
                 format!(
                     "the node sent a digest (a list of its recent updates) to {name}, which does not use ring gossip"
@@ -172,7 +172,7 @@ impl Rings {
         }
         if digests.named.iter().any(|id| !node.knows_update(*id)) {
             return cx.violation(
-                "M19 digests",
+                invariant!(M19),
                 &name,
                 "the node sent a digest (a list of its recent updates) that includes an update that the node does not \
                  have".into(),
@@ -237,7 +237,7 @@ impl Rings {
                     ),
                 );
                 let members = [host, from].map(|host| world.host(host).name().to_owned()).into();
-                return Some(Violation { invariant: "L10 made up for".into(), at, members, what });
+                return Some(Violation { invariant: invariant!(L10).into(), at, members, what });
             }
         }
         None

@@ -79,7 +79,7 @@ impl Serf {
         let before = std::mem::replace(&mut seen.clocks, clocks);
         if before.iter().zip(&clocks).any(|(before, after)| after < before) {
             return cx.violation(
-                "S1 Lamport",
+                invariant!(S1),
                 "",
                 format!(
                     "one of the node's Lamport clocks (member, event, query) went backward: they changed from \
@@ -133,7 +133,7 @@ impl Serf {
                 if !seen.delivered.insert(event_key(ltime, &event.name, &event.payload)) {
                     let what =
                         format!("the node delivered event {} (Lamport time {ltime}) twice", event.name);
-                    return cx.violation("S2 at most once", "", what);
+                    return cx.violation(invariant!(S2), "", what);
                 }
                 // A `past` of 0 means an empty disk. A flipped bit can also make an event's time 0.
                 if seen.past > 0 && ltime <= seen.past {
@@ -142,7 +142,7 @@ impl Serf {
                          up to Lamport time {} as already delivered",
                         event.name, seen.past
                     );
-                    return cx.violation("S2 at most once", "", what);
+                    return cx.violation(invariant!(S2), "", what);
                 }
                 if !tainted.concern_serf()
                     && !self.issued.contains(&event_key(0, &event.name, &event.payload))
@@ -151,14 +151,14 @@ impl Serf {
                         "the node delivered event {} (Lamport time {ltime}), which no member sent",
                         event.name
                     );
-                    return cx.violation("S3 no phantom", "", what);
+                    return cx.violation(invariant!(S3), "", what);
                 }
                 if seen.delivered_before.contains(event.ltime, &event.name, &event.payload) {
                     let what = format!(
                         "the node delivered event {} (Lamport time {ltime}) before it restarted, and again afterward",
                         event.name
                     );
-                    return cx.violation("S2 at most once", "", what);
+                    return cx.violation(invariant!(S2), "", what);
                 }
                 let is_held = !host.config().events.order_within.is_zero();
                 let window = host.config().events.buffer.max(1) as u64;
@@ -169,7 +169,7 @@ impl Serf {
                          duplicate",
                         seen.clocks[1]
                     );
-                    return cx.violation("S2 at most once", "", what);
+                    return cx.violation(invariant!(S2), "", what);
                 }
                 let latest = seen.latest.replace(seen.latest.unwrap_or(0).max(ltime));
                 if std::mem::take(&mut seen.sending)
@@ -180,7 +180,7 @@ impl Serf {
                         "the node assigned Lamport time {ltime} to a new event, but the time must be higher than \
                              {latest}, which the node had already seen"
                     );
-                    return cx.violation("S1 Lamport", "", what);
+                    return cx.violation(invariant!(S1), "", what);
                 }
                 let now = host.node()?.clocks()[1];
                 if now <= ltime {
@@ -188,7 +188,7 @@ impl Serf {
                         "the node delivered an event with Lamport time {ltime}, but did not advance its event \
                              clock past that time (the clock is at {now})"
                     );
-                    return cx.violation("S1 Lamport", "", what);
+                    return cx.violation(invariant!(S1), "", what);
                 }
                 None
             }
@@ -198,7 +198,7 @@ impl Serf {
                     return None;
                 }
                 cx.violation(
-                    "S3 no phantom",
+                    invariant!(S3),
                     "",
                     format!("the node delivered query {}, which no member sent", query.name),
                 )
@@ -226,7 +226,7 @@ impl Serf {
             return None;
         }
         cx.violation(
-            "S6 size limits",
+            invariant!(S6),
             "",
             format!(
                 "the node accepted {what} of {size} bytes from its application, although that exceeds the size limit"
@@ -252,7 +252,7 @@ pub(super) fn started<R>(cx: CheckContext<'_>, host: &Host<R>, seen: &mut HostSt
         return None;
     }
     cx.violation(
-        "S1 Lamport",
+        invariant!(S1),
         "",
         format!(
             "after a restart, the node's Lamport clocks (member, event, query) are {is:?}, but they must be higher \
@@ -273,12 +273,12 @@ fn old_intent<R>(cx: CheckContext<'_>, host: &Host<R>) -> Option<Violation> {
     let what = format!(
         "the node kept a join or leave intent from an unknown member for {age:?}; the limit is {most:?}"
     );
-    cx.violation("S5 intent order", "", what)
+    cx.violation(invariant!(S5), "", what)
 }
 
 /// S4: at most one ack and one response from each member, and none after the query ends.
 fn answered(cx: CheckContext<'_>, seen: &mut HostState, answer: &tidings_core::Answer) -> Option<Violation> {
-    const NAME: &str = "S4 query";
+    const NAME: &str = invariant!(S4);
     exercised!(cx, S4);
     let id = answer.query;
     if seen.over.contains(&id) {

@@ -9,7 +9,7 @@ use super::support::names::NameId;
 use crate::machine::host::Host;
 use crate::watch::Violation;
 
-const NAME: &str = "M7 suspicion window";
+const NAME: &str = invariant!(M7);
 
 #[derive(Clone, Debug)]
 pub(super) struct Suspicion {

@@ -137,7 +137,7 @@ impl Transitions {
                 old.addr(),
                 new.addr()
             );
-            return cx.violation("M3 precedence", new.name(), what);
+            return cx.violation(invariant!(M3), new.name(), what);
         };
         if new.incarnation() > old.incarnation() {
             return None;
@@ -154,7 +154,7 @@ impl Transitions {
             old.incarnation(),
             at.since(before)
         );
-        cx.violation("M1 incarnation-monotone", new.name(), what)
+        cx.violation(invariant!(M1), new.name(), what)
     }
 
     /// M5: a member that left never becomes failed, unless it came back in between.
@@ -168,7 +168,7 @@ impl Transitions {
             return None;
         }
         let what = format!("{} had left the cluster, but the node marked it as failed", new.name());
-        cx.violation("M5 left stays left", new.name(), what)
+        cx.violation(invariant!(M5), new.name(), what)
     }
 
     /// Whether a departed member came back in this step.
@@ -202,7 +202,7 @@ impl Transitions {
             new.status(),
             old.status()
         );
-        cx.violation("S5 intent order", name, what)
+        cx.violation(invariant!(S5), name, what)
     }
 }
 
@@ -220,7 +220,7 @@ fn check_same_address(cx: CheckContext<'_>, old: &Member, new: &Member) -> Optio
     }
     if after < before {
         return cx.violation(
-            "M1 incarnation-monotone",
+            invariant!(M1),
             name,
             format!("the incarnation of {name} in the node's member list went down from {before} to {after}"),
         );
@@ -236,7 +236,7 @@ fn check_same_address(cx: CheckContext<'_>, old: &Member, new: &Member) -> Optio
              but the incarnation is still {after}",
             new.state()
         );
-        return cx.violation("M3 precedence", name, what);
+        return cx.violation(invariant!(M3), name, what);
     }
     if !is_live(old.state()) && is_live(new.state()) {
         let what = format!(
@@ -245,7 +245,7 @@ fn check_same_address(cx: CheckContext<'_>, old: &Member, new: &Member) -> Optio
             new.state(),
             old.state()
         );
-        return cx.violation("M4 no resurrection", name, what);
+        return cx.violation(invariant!(M4), name, what);
     }
     None
 }

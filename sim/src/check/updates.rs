@@ -61,7 +61,7 @@ impl Updates {
                 "the node sent `{update}` at incarnation {now}, although it had already sent a newer update about the \
                  same member (incarnation {newest})"
             );
-            return cx.violation("M10 retransmit limit", names.text(id), what);
+            return cx.violation(invariant!(M10), names.text(id), what);
         }
         if !matches!(update, Update::Suspect) {
             self.newest.insert(id, Newest { incarnation, dead });

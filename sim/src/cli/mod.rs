@@ -277,7 +277,7 @@ fn describe(script: &Path, outcome: &Outcome) -> Option<String> {
 }
 
 /// Name of the invariant that two runs with the same seed are identical.
-const DIFFERENT: &str = "M17 determinism";
+const DIFFERENT: &str = invariant!(M17);
 
 /// Runs the seed again, and records a violation if the digests differ.
 fn run_again(scenario: &Scenario, run: &mut Run) {

@@ -24,20 +24,18 @@ use crate::world::World;
 /// An invariant, its deadline, and a description of the event.
 type Rule = (&'static str, Duration, &'static str);
 
-const RESUMED: Rule = ("L24 resumed host agrees", Duration::from_secs(3), "its owner went away");
+const RESUMED: Rule = (invariant!(L24), Duration::from_secs(3), "its owner went away");
 
 fn rule(change: Change) -> Rule {
     let secs = Duration::from_secs;
     match change {
-        Change::Failure => ("L15 failure arrives", secs(3), "a check failed"),
-        Change::Arrival => ("L16 change arrives", secs(10), "it was registered or recovered"),
-        Change::Deregistration => ("L16 change arrives", secs(10), "it was deregistered"),
-        Change::Leave => ("L16 change arrives", secs(10), "its owner left"),
-        Change::Hang => ("L17 hung probe fails", 2 * PROBE_INTERVAL + secs(3), "its probes began to hang"),
-        Change::Crash => ("L18 crash is noticed", secs(30), "its owner went away"),
-        Change::Unreachable => {
-            ("L21 unreachable is withdrawn", REACHABILITY_DEADLINE, "its owner became unreachable")
-        }
+        Change::Failure => (invariant!(L15), secs(3), "a check failed"),
+        Change::Arrival => (invariant!(L16), secs(10), "it was registered or recovered"),
+        Change::Deregistration => (invariant!(L16), secs(10), "it was deregistered"),
+        Change::Leave => (invariant!(L16), secs(10), "its owner left"),
+        Change::Hang => (invariant!(L17), 2 * PROBE_INTERVAL + secs(3), "its probes began to hang"),
+        Change::Crash => (invariant!(L18), secs(30), "its owner went away"),
+        Change::Unreachable => (invariant!(L21), REACHABILITY_DEADLINE, "its owner became unreachable"),
     }
 }
 

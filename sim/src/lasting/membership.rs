@@ -13,7 +13,7 @@ use crate::rider::Rider;
 use crate::watch::{Observation, Violation, exercised};
 use crate::world::World;
 
-const FALSE_FAILURE: &str = "L22 no false failure";
+const FALSE_FAILURE: &str = invariant!(L22);
 /// A suspicion that began while a host was away may still end in a failure for this long after its return.
 const REFUTATION: Duration = Duration::from_secs(10);
 /// After this time, no member may take a host that is down for alive.
@@ -108,7 +108,7 @@ impl Membership {
         let is_old = now.since(down) >= DETECTION + self.setup.allowance(host, observer);
         (kind == MemberEventKind::Join && (knew || is_old)).then(|| {
             let what = format!("was reported as joined, although it has been down since {down}");
-            violation(world, "L23 no revival", observer, host, &what)
+            violation(world, invariant!(L23), observer, host, &what)
         })
     }
 

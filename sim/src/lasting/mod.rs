@@ -151,7 +151,7 @@ fn rejoin<R: Rider>(world: &mut World<R>, setup: &Setup) {
 fn nothing_checked(at: Time, change: Change) -> Violation {
     let what =
         format!("no change of the kind {change:?} had to reach another member, so the run proves nothing");
-    Violation { invariant: "L20 something checked".into(), at, members: Vec::new(), what }
+    Violation { invariant: invariant!(L20).into(), at, members: Vec::new(), what }
 }
 
 /// Whether something that repeats every `millis` happens at this tick.

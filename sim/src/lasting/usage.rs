@@ -42,8 +42,7 @@ impl Usage {
                 if dials.len() > DIALS_MAX {
                     let what = format!("the node opened more than {DIALS_MAX} TCP connections in {WINDOW:?}");
                     let members = vec![world.host(host).name().to_owned()];
-                    self.violation =
-                        Some(Violation { invariant: "L19 bounded dials".into(), at, members, what });
+                    self.violation = Some(Violation { invariant: invariant!(L19).into(), at, members, what });
                 }
             }
             Observation::Output(Output::Datagram { payload, .. })

@@ -266,8 +266,8 @@ impl Healed {
             .find_map(|at| (0..cluster.hosts().len()).find(|of| held(*at, *of)).map(|of| (*at, of)));
         let name = |host: HostId| cluster.host(host).name().to_owned();
         let (invariant, members) = match ghost {
-            Some((at, of)) => ("L1 completeness", vec![name(at), name(of)]),
-            None => ("L2 convergence", vec![wrong.at.clone(), wrong.about.clone()]),
+            Some((at, of)) => (invariant!(L1), vec![name(at), name(of)]),
+            None => (invariant!(L2), vec![wrong.at.clone(), wrong.about.clone()]),
         };
         let what = format!("{within:?} after all faults and workloads ended, {wrong}\n{}", cluster.picture());
         Violation { invariant: invariant.into(), at: cluster.now(), members, what }

@@ -160,7 +160,7 @@ mod tests {
     fn a_late_answer_fails_the_run() {
         let slow = "[net]\nlatency.constant = '4s'\n[config]\nprobe_interval = '60s'\nprobe_timeout = '30s'";
         let found = run(&(script(4, &["no-tcp"]) + slow)).unwrap_err();
-        assert_eq!(found.invariant, "L15 failure arrives");
+        assert_eq!(found.invariant, invariant!(L15));
     }
 
     /// Five members, with faults of one host each that begin at 1 s.
@@ -246,7 +246,7 @@ mod tests {
 
     #[test]
     fn a_run_without_any_path_fails() {
-        assert_eq!(run(&script(4, &["no-udp", "no-tcp"])).unwrap_err().invariant, "L20 something checked");
+        assert_eq!(run(&script(4, &["no-udp", "no-tcp"])).unwrap_err().invariant, invariant!(L20));
     }
 
     #[test]

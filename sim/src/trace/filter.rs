@@ -256,8 +256,8 @@ mod tests {
             (filter(&[], &["state"], &[], Some("M3")), [true, false]),
             (filter(&[], &["sent"], &[], Some("M3")), [false, true]),
             (filter(&[], &["awareness"], &[], Some("M3")), [false, false]),
-            (filter(&[], &[], &[], Some("R6 member death")), [true, false]),
-            (filter(&[], &[], &[], Some("M3 precedence")), [true, true]),
+            (filter(&[], &[], &[], Some(invariant!(R6))), [true, false]),
+            (filter(&[], &[], &[], Some(invariant!(M3))), [true, true]),
             (filter(&[], &[], &[], Some("L2")), [true, false]),
             (filter(&[], &[], &[], None).with_everything(), [true, true]),
         ] {

@@ -3,8 +3,7 @@
 use std::cell::Cell;
 use std::fmt;
 
-/// The letters of the invariants, and the highest number for each.
-const FAMILIES: [(u8, u32); 4] = [(b'M', 21), (b'S', 9), (b'L', 24), (b'R', 17)];
+use crate::invariant::{self, FAMILIES, FAMILY_SIZE, NAMES};
 
 /// A set of built-in invariants. Checkers add to it through a shared reference to the world.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -21,16 +20,7 @@ pub(crate) use exercised;
 impl Exercised {
     /// The bit of an invariant, whose name starts with its ID.
     pub(crate) const fn bit(name: &str) -> u128 {
-        let (name, mut family, mut number, mut at) = (name.as_bytes(), 0, 0, 1);
-        while FAMILIES[family].0 != name[0] {
-            family += 1;
-        }
-        while at < name.len() && name[at].is_ascii_digit() {
-            number = 10 * number + (name[at] - b'0') as u32;
-            at += 1;
-        }
-        assert!(number <= FAMILIES[family].1, "add the invariant to `FAMILIES`");
-        1 << (32 * family as u32 + number)
+        1 << invariant::index(name)
     }
 
     #[inline]
@@ -55,11 +45,10 @@ impl Exercised {
 impl fmt::Display for Exercised {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut ranges = Vec::new();
-        for (family, (letter, highest)) in (0..).zip(FAMILIES) {
-            let letter = char::from(letter);
-            let numbers = Vec::from_iter(
-                (1..=highest).filter(|number| self.0.get() >> (32 * family + number) & 1 == 1),
-            );
+        for (family, letter) in FAMILIES.into_iter().map(char::from).enumerate() {
+            let is_in_set = |index: usize| !NAMES[index].is_empty() && self.0.get() >> index & 1 == 1;
+            let numbers =
+                Vec::from_iter((0..FAMILY_SIZE).filter(|number| is_in_set(FAMILY_SIZE * family + number)));
             ranges.extend(numbers.chunk_by(|a, b| a + 1 == *b).map(|range| match range {
                 [first, .., last] => format!("{letter}{first}-{letter}{last}"),
                 _ => format!("{letter}{}", range[0]),
@@ -76,7 +65,7 @@ mod tests {
     #[test]
     fn the_set_covers_the_table_of_invariants() {
         let all = Exercised::default();
-        let rows = include_str!("../check/mod.rs").lines().filter_map(|line| line.strip_prefix("//! | "));
+        let rows = include_str!("../check/invariants.md").lines().filter_map(|line| line.strip_prefix("| "));
         rows.skip(1).for_each(|row| all.add(row));
         assert_eq!(all.complement().to_string(), "none");
         let some = Exercised::default();

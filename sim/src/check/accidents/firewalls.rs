@@ -57,7 +57,7 @@ impl Firewalls {
                         "{member} had only been paused for {paused:?}, but the node marked it as failed without \
                          waiting for the suspicion timeout, because a firewall rejected TCP connections to {member}"
                     );
-                    return cx.violation("M21 firewall is no crash", member, what);
+                    return cx.violation(invariant!(M21), member, what);
                 }
             }
             _ => return None,

@@ -69,7 +69,7 @@ impl OldEvents {
              {floor}",
             event.name, event.ltime.0
         );
-        cx.violation("S8 no old events", "", what)
+        cx.violation(invariant!(S8), "", what)
     }
 
     fn follow_new_node<R: Rider>(&mut self, world: &World<R>, host: HostId, observed: &Observation<'_>) {

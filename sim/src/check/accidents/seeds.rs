@@ -40,12 +40,7 @@ impl RestartedSeeds {
                 "a seed node restarted and was probed by a member, but did not rejoin the cluster within \
                      {REJOIN_TIME:?} of that probe"
             );
-            return Some(Violation {
-                invariant: "L11 restarted seed".into(),
-                at: world.now(),
-                members,
-                what,
-            });
+            return Some(Violation { invariant: invariant!(L11).into(), at: world.now(), members, what });
         }
         let is_settled = match observed {
             Observation::Started => {
@@ -141,6 +136,6 @@ impl Searches {
             }
             _ => None,
         };
-        cx.violation("L12 retry pace", "", what?)
+        cx.violation(invariant!(L12), "", what?)
     }
 }

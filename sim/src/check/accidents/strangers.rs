@@ -78,7 +78,7 @@ impl Strangers {
                         "two separate clusters merged through {how}, because a node of one cluster reused the address \
                          of a former member of the other"
                     );
-                    return cx.violation("M20 clusters stay apart", member, what);
+                    return cx.violation(invariant!(M20), member, what);
                 }
                 Decision::State { after: State::Dead | State::Left, .. } => self.disturbed = world.now(),
                 _ => {}

@@ -11,7 +11,7 @@ use crate::rider::Rider;
 use crate::watch::{Observation, Violation, exercised};
 use crate::world::World;
 
-const INVARIANT: &str = "R14 property TTL";
+const INVARIANT: &str = invariant!(R14);
 /// An owner does not defend a property that has less than a second left.
 const EARLY: Duration = Duration::from_millis(1100);
 /// Gossip does not carry the time left, and can be held back for 10 s.

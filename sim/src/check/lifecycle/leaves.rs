@@ -117,11 +117,7 @@ impl Leaves {
             exercised!(cx, R12);
         }
         let lost = own.records().iter().filter(is_write).find(is_lost)?;
-        cx.violation(
-            "R12 leave keeps writes",
-            "",
-            format!("the leave succeeded, but no peer has {}", of(lost)),
-        )
+        cx.violation(invariant!(R12), "", format!("the leave succeeded, but no peer has {}", of(lost)))
     }
 
     fn overdue<R: Rider>(&mut self, world: &World<R>, cx: CheckContext<'_>) -> Option<Violation> {
@@ -132,6 +128,6 @@ impl Leaves {
         let host =
             accusers.find(|host| host.member(&name).is_some_and(|it| it.status() == Status::Failed))?;
         let what = format!("{name} has left successfully, but is listed as failed");
-        CheckContext { name: &host.config().name, ..cx }.violation("L14 leave is no failure", &name, what)
+        CheckContext { name: &host.config().name, ..cx }.violation(invariant!(L14), &name, what)
     }
 }

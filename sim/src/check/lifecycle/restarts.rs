@@ -69,7 +69,7 @@ impl Restarts {
                     let what = format!(
                         "{name} has restarted in generation {generation}, which was reported {count} times"
                     );
-                    return cx.violation("R13 restart reported", name, what);
+                    return cx.violation(invariant!(R13), name, what);
                 }
             }
             _ => {}

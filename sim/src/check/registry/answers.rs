@@ -186,9 +186,9 @@ impl AnswerScene<'_> {
         let (invariant, why) = if healthy.clone().any(|it| it.record.body() == record.body()) {
             // The recovery may belong to an update that is still on its way.
             let failure = failure.filter(|failure| healthy.all(|it| it.newest < *failure))?;
-            ("R16 no false recovery", format!("a failure that the node has seen (version {failure})"))
+            (invariant!(R16), format!("a failure that the node has seen (version {failure})"))
         } else {
-            ("R15 offered as published", "that version was written".to_owned())
+            (invariant!(R15), "that version was written".to_owned())
         };
         let what =
             format!("a lookup returns {} as {health}, but it has not been {health} since {why}", of(record));
@@ -220,7 +220,7 @@ impl AnswerScene<'_> {
         }
         let now = health.map_or("missing".to_owned(), |it| it.to_string());
         let what = format!("{} has kept passing at its owner, but is now {now} in lookups", of(&old.record));
-        self.cx.violation("R17 healthy stays offered", &old.record.key().owner, what)
+        self.cx.violation(invariant!(R17), &old.record.key().owner, what)
     }
 }
 

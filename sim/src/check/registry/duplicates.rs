@@ -76,7 +76,7 @@ impl Duplicates {
                 "the node stored a record from a duplicate of the running member {name}: {}",
                 of(record)
             );
-            cx.violation("R10 name holder's records", name, what)
+            cx.violation(invariant!(R10), name, what)
         })
     }
 }

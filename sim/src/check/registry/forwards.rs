@@ -54,7 +54,7 @@ impl Forwards {
                      never applied the write",
                     key.id, key.owner
                 );
-                let found = cx.violation("R7 reads see own writes", &key.owner, what);
+                let found = cx.violation(invariant!(R7), &key.owner, what);
                 found.map_or(Ok(None), Err)
             }
         }

@@ -171,7 +171,7 @@ impl Registries {
                     "after a restart, the node has a record of its own that it never wrote: {}",
                     of(record)
                 );
-                return cx.violation("R1 owner writes", "", what);
+                return cx.violation(invariant!(R1), "", what);
             }
             issued.add(record.key(), record.stamp(), Some(record.digest()));
             issued.raise(record);
@@ -269,7 +269,7 @@ impl Registries {
                      it",
                     key.kind, key.id, key.owner
                 );
-                return cx.violation("R1 owner writes", &key.owner, what);
+                return cx.violation(invariant!(R1), &key.owner, what);
             }
             Decision::RecordWritten { key, stamp, digest } => {
                 self.issued.add(key, *stamp, *digest);

@@ -131,7 +131,7 @@ fn broken<R: Rider>(world: &World<R>, obligation: &Obligation, to: HostId) -> Op
          although no faults were active",
         key.kind, key.id, key.node
     );
-    let invariant = if expired { "R4 TTL not late" } else { "L8 spread" };
+    let invariant = if expired { invariant!(R4) } else { invariant!(L8) };
     let members = vec![at.to_owned(), by.to_owned()];
     Some(Violation { invariant: invariant.into(), at: world.now(), members, what })
 }

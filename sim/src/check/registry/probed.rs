@@ -11,7 +11,7 @@ use tidings_core::{CheckId, Node, Time};
 use crate::check::context::CheckContext;
 use crate::watch::{Violation, exercised};
 
-const STALE: &str = "R9 no stale health";
+const STALE: &str = invariant!(R9);
 const FAILURES_MIN: u32 = 3;
 const STARTUP_TIME: Duration = Duration::from_secs(60);
 const DOWNTIME_MAX: Duration = Duration::from_secs(10);
@@ -111,7 +111,7 @@ impl ProbedChecks {
         } else {
             return None;
         };
-        cx.violation("R8 no early removal", "", format!("check {check} removed its instance {when}"))
+        cx.violation(invariant!(R8), "", format!("check {check} removed its instance {when}"))
     }
 
     /// R9: restored checks must have been probed if their time was up at `last`.

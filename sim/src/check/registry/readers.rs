@@ -16,7 +16,7 @@ use super::records::RecordScene;
 use crate::check::context::CheckContext;
 use crate::watch::{Violation, exercised};
 
-const READS: &str = "R7 reads see own writes";
+const READS: &str = invariant!(R7);
 
 /// A host's catalog.
 #[derive(Clone, Debug)]
@@ -90,7 +90,7 @@ impl Readers {
         let awaits_adoption = key_of(owner, name, Kind::Node, "").is_orphaned();
         if matches!(status(owner), Status::None | Status::Left) && !awaits_adoption {
             return wrong(
-                "R6 member death",
+                invariant!(R6),
                 format!(
                     "{name} is still in the catalog, although {owner}, the member that registered it, has left or is \
                      unknown"
@@ -99,7 +99,7 @@ impl Readers {
         }
         if status(name) == Status::Failed && shown.health() != Health::Critical {
             return wrong(
-                "R6 member death",
+                invariant!(R6),
                 format!(
                     "{name} has failed, but the catalog shows its health as {} instead of critical",
                     shown.health()

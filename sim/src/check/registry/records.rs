@@ -80,7 +80,7 @@ impl RecordHistory {
         }
         if !scene.tainted && !scene.issued.has(new) && scene.issued.original_of(new).is_none() {
             return wrong(
-                "R1 owner writes",
+                invariant!(R1),
                 format!("the node stored a record that the record's owner never wrote: {}", of(new)),
             );
         }
@@ -99,7 +99,7 @@ impl RecordHistory {
                 of(old),
                 of(new)
             );
-            return wrong("R2 version order", what);
+            return wrong(invariant!(R2), what);
         }
         let floor = scene.floor(owner);
         if new.stamp().generation < floor {
@@ -108,7 +108,7 @@ impl RecordHistory {
                  records obsolete (all generations below {floor}): {}",
                 of(new)
             );
-            return wrong("R2 version order", what);
+            return wrong(invariant!(R2), what);
         }
         let buried = self.deleted.get(owner).and_then(|deleted| deleted.get(new.key()));
         if let Some(buried) = buried.filter(|buried| **buried >= new.stamp()) {
@@ -117,11 +117,11 @@ impl RecordHistory {
                  {buried}",
                 of(new)
             );
-            return wrong("R5 no resurrection", what);
+            return wrong(invariant!(R5), what);
         }
         (scene.status(owner) == Status::None && !scene.forgotten.contains(owner)).then(|| {
             wrong(
-                "R6 member death",
+                invariant!(R6),
                 format!("the node stored a record whose owner is not in its member list: {}", of(new)),
             )
         })?
@@ -153,7 +153,7 @@ impl RecordHistory {
             "the node removed a record that the record's owner never deleted: {}; the owner's status is {status:?}",
             of(old)
         );
-        let invariant = if dead { "R6 member death" } else { "R1 owner writes" };
+        let invariant = if dead { invariant!(R6) } else { invariant!(R1) };
         scene.cx.violation(invariant, owner, what)
     }
 
@@ -167,6 +167,6 @@ impl RecordHistory {
                  records",
             self.owners[owner]
         );
-        scene.cx.violation("R6 member death", owner, what)
+        scene.cx.violation(invariant!(R6), owner, what)
     }
 }

@@ -106,17 +106,17 @@ impl History {
 fn records_change_only_as_their_owner_wrote() {
     let mut it = History::new();
     let (first, second) = (it.service("n1", (1, 1)), it.service("n1", (1, 3)));
-    assert_eq!(it.change(None, Some(&first)).as_deref(), Some("R1 owner writes"));
+    assert_eq!(it.change(None, Some(&first)).as_deref(), Some(invariant!(R1)));
     let mut it = History::new();
     it.issue(&first);
     it.issue(&second);
     assert_eq!(it.change(None, Some(&first)), None);
     assert_eq!(it.change(Some(&first), Some(&second)), None);
-    assert_eq!(it.change(Some(&second), None).as_deref(), Some("R1 owner writes"));
+    assert_eq!(it.change(Some(&second), None).as_deref(), Some(invariant!(R1)));
     it.issued.add(second.key(), Stamp { generation: 1, version: 4 }, None);
     assert_eq!(it.change(None, Some(&second)), None);
     assert_eq!(it.change(Some(&second), None), None);
-    assert_eq!(it.change(None, Some(&first)).as_deref(), Some("R5 no resurrection"));
+    assert_eq!(it.change(None, Some(&first)).as_deref(), Some(invariant!(R5)));
 }
 
 #[test]
@@ -165,7 +165,7 @@ fn no_record_is_below_its_owners_floor() {
     }
     assert_eq!(it.change(None, Some(&head)), None);
     assert_eq!(it.change(None, Some(&new)), None);
-    assert_eq!(it.change(Some(&new), Some(&old)).as_deref(), Some("R2 version order"));
+    assert_eq!(it.change(Some(&new), Some(&old)).as_deref(), Some(invariant!(R2)));
     let mut it = History::new();
     for record in [&old, &head] {
         it.issue(record);
@@ -173,8 +173,8 @@ fn no_record_is_below_its_owners_floor() {
     assert_eq!(it.change(None, Some(&old)), None, "the floor is not known yet");
     assert_eq!(it.change(Some(&old), None), None, "a member that knows the floor reports it");
     assert_eq!(it.change(None, Some(&head)), None);
-    assert_eq!(it.change(None, Some(&old)).as_deref(), Some("R2 version order"));
-    assert_eq!(it.change(Some(&head), None).as_deref(), Some("R1 owner writes"), "a head is never void");
+    assert_eq!(it.change(None, Some(&old)).as_deref(), Some(invariant!(R2)));
+    assert_eq!(it.change(Some(&head), None).as_deref(), Some(invariant!(R1)), "a head is never void");
 }
 
 #[test]
@@ -182,12 +182,12 @@ fn records_come_and_go_with_those_who_speak() {
     let mut it = History::new();
     let orphan = it.service("n9", (1, 1));
     it.issue(&orphan);
-    assert_eq!(it.change(None, Some(&orphan)).as_deref(), Some("R6 member death"));
+    assert_eq!(it.change(None, Some(&orphan)).as_deref(), Some(invariant!(R6)));
     // The owner has been forgotten, but its record remains.
     let mut it = History::new();
     it.issue(&orphan);
     it.forgotten.insert("n9".into());
-    assert_eq!(it.change(None, Some(&orphan)).as_deref(), Some("R6 member death"));
+    assert_eq!(it.change(None, Some(&orphan)).as_deref(), Some(invariant!(R6)));
     assert_eq!(it.change(Some(&orphan), None), None, "it goes along");
 }
 
@@ -208,7 +208,7 @@ fn readers_are_shown_what_is_held_and_a_failed_node_critical() {
     let fewer = RegistryView::of(seed(&cluster), fewer);
     readers.follow(node, &known);
     let found = readers.shown(cx("n0", 0), node, &fewer, "n1").unwrap();
-    assert_eq!(found.invariant, "R7 reads see own writes");
+    assert_eq!(found.invariant, invariant!(R7));
 
     // A catalog from before n1 failed.
     cluster.crash(1);
@@ -217,7 +217,7 @@ fn readers_are_shown_what_is_held_and_a_failed_node_critical() {
     cluster.eventually(secs(60), |c| c.status(0, 1) == Some(Status::Failed));
     let node = cluster.host(0).node().unwrap();
     let found = readers.shown(cx("n0", 0), node, &known, "n1").unwrap();
-    assert_eq!(found.invariant, "R6 member death");
+    assert_eq!(found.invariant, invariant!(R6));
     assert_eq!(readers.changed(cx("n0", 0), node, &known), None, "now they have");
 }
 
@@ -235,17 +235,17 @@ fn a_ttl_ends_neither_early_nor_late() {
     let mut ttls = Ttls::default();
     ttls.on_request(at(5), &registration.command(), node);
     let found = ttls.changed(cx("n0", 0), at(14), None, &expired).unwrap();
-    assert_eq!(found.invariant, "R3 TTL not early");
+    assert_eq!(found.invariant, invariant!(R3));
     assert_eq!(ttls.changed(cx("n0", 0), at(15), None, &expired), None);
     // The node's check stays passing, whatever time is given to the checker.
     assert_eq!(ttls.overdue(cx("n0", 0), at(14), node), None);
     let found = ttls.overdue(cx("n0", 0), at(15), node).unwrap();
-    assert_eq!(found.invariant, "R4 TTL not late");
+    assert_eq!(found.invariant, invariant!(R4));
 }
 
 #[test]
 fn changes_and_expiries_must_spread_within_the_bound() {
-    for (ttl, invariant) in [(None, "L8 spread"), (Some(secs(5)), "R4 TTL not late")] {
+    for (ttl, invariant) in [(None, invariant!(L8)), (Some(secs(5)), invariant!(R4))] {
         let mut cluster = cluster();
         let registration = ttl.map_or(Registration::of("web"), |ttl| Registration::of("web").ttl(ttl));
         cluster.run(secs(1)).register(0, registration);
@@ -295,7 +295,7 @@ fn what_was_confirmed_is_there_after_a_restart() {
     writes.replied(token, true);
     assert_eq!(restart(&mut writes.clone(), &node.registry(), &issued), None);
     let lost = restart(&mut writes.clone(), &nothing, &issued);
-    assert_eq!(lost.as_deref(), Some("R7 reads see own writes"));
+    assert_eq!(lost.as_deref(), Some(invariant!(R7)));
     issued.add(&key, Stamp { version: written.stamp().version + 1, ..written.stamp() }, None);
     assert_eq!(restart(&mut writes, &nothing, &issued), None, "it was deregistered since");
 }
@@ -314,7 +314,7 @@ fn what_another_agent_confirms_it_has_written() {
 
     let mut issued = Issued::default();
     let unwritten = answered(forwards.clone(), &issued, true);
-    assert_eq!(unwritten, Err("R7 reads see own writes".to_owned()));
+    assert_eq!(unwritten, Err(invariant!(R7).to_owned()));
     assert_eq!(answered(forwards.clone(), &issued, false), Ok(None), "it was refused");
     issued.add(record.key(), record.stamp(), Some(record.digest()));
     let written = (record.key().clone(), record.stamp());

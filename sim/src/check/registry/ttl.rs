@@ -112,7 +112,7 @@ impl Ttls {
                 last.since(ttl.refreshed),
                 ttl.time
             );
-            cx.violation("R3 TTL not early", "", what)
+            cx.violation(invariant!(R3), "", what)
         })?
     }
 
@@ -128,7 +128,7 @@ impl Ttls {
                          {ends}",
                     check.status
                 );
-                return cx.violation("R4 TTL not late", "", what);
+                return cx.violation(invariant!(R4), "", what);
             }
         }
         None

@@ -76,7 +76,7 @@ impl Writes {
                      {stamp})",
                 key.node, key.id
             );
-            cx.violation("R7 reads see own writes", "", what)
+            cx.violation(invariant!(R7), "", what)
         })?
     }
 }
