@@ -6,7 +6,8 @@
 //! The M (membership), S (Serf features, such as user events and queries) and R (registry) invariants are checked at
 //! every event on a host. The L (liveness) invariants apply only while no fault is active and latency is low. L2, L5,
 //! L6, L8, L13 and R11 are checked after the last fault, once the cluster has converged. M17 is checked by `tidings-sim
-//! run --twice`. L15 to L24 are the exception: they apply only in runs with [lasting faults](crate::LastingFault).
+//! run --twice`. L15 to L24 are the exception: they apply only in runs with [lasting faults](crate::LastingFault). L25 is
+//! checked whenever a fault has ended.
 //!
 //! In the table, a *view* is a node's member list. The *spread bound* is the time allowed for an update to reach every
 //! member, by gossip plus one push/pull (a full state exchange between two nodes). `check/bounds.rs` computes this and
@@ -47,6 +48,7 @@ mod nacks;
 mod old_news;
 mod packets;
 mod probes;
+mod queues;
 pub(crate) mod quiescence;
 mod received;
 mod registry;
@@ -93,6 +95,7 @@ pub struct Checks {
     packets: packets::Packets,
     serf: serf::Serf,
     liveness: liveness::Liveness,
+    queues: queues::Queues,
     registry: registry::Registries,
     conflicts: conflict::Conflicts,
     audiences: audience::Audiences,
@@ -276,6 +279,9 @@ impl Checks {
         if let Some(found) =
             self.liveness.see(world, host, observed).or_else(|| self.packets.rings.overdue(world))
         {
+            return Some(found);
+        }
+        if let Some(found) = self.queues.see(world, observed) {
             return Some(found);
         }
         self.deferred.see(world.now(), observed);

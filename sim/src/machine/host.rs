@@ -392,6 +392,11 @@ impl<R> Host<R> {
         None
     }
 
+    /// The number of queued inputs.
+    pub(crate) fn backlog(&self) -> usize {
+        self.inbox.len()
+    }
+
     /// The next queued input that may be handled now.
     pub(crate) fn next_waiting(&mut self, now: Time) -> Option<HostInput> {
         if self.frozen > 0 || self.busy_until > now {

@@ -79,7 +79,19 @@ impl<R: Rider> World<R> {
         }
         let machine = &mut self.hosts[host];
         if machine.node.is_some() && machine.frozen == 0 {
+            // An input that skips the queue can have made the host busy for longer.
+            self.resume_when_idle(host);
             self.rearm(host);
+        }
+    }
+
+    /// Makes a busy host look at its queue once it has finished.
+    fn resume_when_idle(&mut self, host: HostId) {
+        let (now, machine) = (self.now(), &mut self.hosts[host]);
+        if machine.busy_until > now && !machine.resuming {
+            machine.resuming = true;
+            let (at, host) = (machine.busy_until, host as u32);
+            self.schedule.push(at, Cause::Host(host), SimEvent::Resume { host });
         }
     }
 
@@ -151,11 +163,7 @@ impl<R: Rider> World<R> {
         let machine = &mut self.hosts[host];
         if machine.machine.service > Duration::ZERO {
             machine.busy_until = now + machine.machine.service;
-            if !machine.resuming {
-                machine.resuming = true;
-                let (at, host) = (machine.busy_until, host as u32);
-                self.schedule.push(at, Cause::Host(host), SimEvent::Resume { host });
-            }
+            self.resume_when_idle(host);
         }
         self.arm(host);
     }

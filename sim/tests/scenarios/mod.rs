@@ -3,6 +3,7 @@
 mod expectations;
 mod predicates;
 mod timings;
+mod verdicts;
 
 use tidings_sim::Scenario;
 

@@ -1,0 +1,56 @@
+//! L25: a host without an active fault works off its queue.
+//!
+//! This checks the simulator itself. A host that it has stalled by mistake would look like a bug in the protocol or in an
+//! actor, or would hide one.
+
+use std::time::Duration;
+
+use tidings_core::Time;
+
+use crate::rider::Rider;
+use crate::watch::{Observation, Violation, exercised};
+use crate::world::World;
+
+/// The time from the end of a fault to the check, and between checks while a host is still busy.
+const DELAY: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Queues {
+    due: Option<Time>,
+}
+
+impl Queues {
+    #[inline]
+    pub(super) fn see<R: Rider>(
+        &mut self,
+        world: &World<R>,
+        observed: &Observation<'_>,
+    ) -> Option<Violation> {
+        if let Observation::Fault { begins: false, .. } = observed {
+            self.due = Some(world.now() + DELAY);
+        }
+        self.due.take_if(|due| *due <= world.now())?;
+        self.check(world)
+    }
+
+    #[cold]
+    fn check<R: Rider>(&mut self, world: &World<R>) -> Option<Violation> {
+        for host in world.hosts().iter().filter(|it| it.node().is_some() && !it.is_hampered()) {
+            exercised!(world, L25);
+            if host.busy_until >= world.now() {
+                self.due = Some(world.now() + DELAY);
+            } else if host.backlog() > 0 {
+                return Some(Violation {
+                    invariant: invariant!(L25).into(),
+                    at: world.now(),
+                    members: vec![host.name().to_owned()],
+                    what: format!(
+                        "no fault affects the host, but {} inputs wait in its queue",
+                        host.backlog()
+                    ),
+                });
+            }
+        }
+        None
+    }
+}
