@@ -179,7 +179,7 @@ pub(crate) fn names<R: Rider>(world: &World<R>, hosts: &[HostId]) -> String {
 }
 
 /// Joins words as in "a, b and c".
-pub(super) fn list(words: impl ExactSizeIterator<Item = String>) -> String {
+pub(crate) fn list(words: impl ExactSizeIterator<Item = String>) -> String {
     let more = words.len().checked_sub(LISTED_MAX).filter(|more| *more > 0);
     match Vec::from_iter(words.take(LISTED_MAX).chain(more.map(|more| format!("{more} more")))).as_slice() {
         [rest @ .., last] if !rest.is_empty() => format!("{} and {last}", rest.join(", ")),

@@ -1,8 +1,10 @@
 //! Expectations: what a script requires its members to see (`sim/docs/expectations.md`).
 
+mod absent;
 mod describe;
 mod monitor;
 mod observe;
+mod track;
 mod values;
 
 use std::fmt;
@@ -10,8 +12,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::describe::{Reason, names};
-pub(crate) use self::monitor::{Finding, Monitor};
+pub(crate) use self::describe::{Reason, list, names};
+pub(crate) use self::monitor::Monitor;
+pub(crate) use self::track::{Excused, Finding};
 pub(crate) use self::values::{Count, Hosts};
 use crate::span;
 use crate::util::defaults::is_default;
@@ -120,6 +123,11 @@ impl Condition {
 
     pub(crate) const fn needs_catalog(&self) -> bool {
         matches!(self, Self::Service { .. } | Self::Health { .. })
+    }
+
+    /// Whether the condition requires more healthy instances than registered ones.
+    pub(crate) fn is_impossible(&self) -> bool {
+        matches!(self, Self::Service { instances: Some(all), healthy: Some(healthy), .. } if all.is_below(*healthy))
     }
 
     pub(crate) fn topic(&self) -> Option<Topic> {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tidings_core::registry::catalog::Catalog;
 use tidings_core::registry::check::Health;
-use tidings_core::{Member, State, Status};
+use tidings_core::{Member, State, Status, Time};
 
 use super::{Condition, Expectation, Hosts, InstanceStatus, MemberStatus};
 use crate::faults::{Pick, is_stranger};
@@ -29,18 +29,20 @@ pub(super) struct Sighting {
     pub(super) is_right: bool,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Observers {
     /// The number of hosts that the script starts with.
     pub(super) members: usize,
+    /// The script's `time`.
+    pub(super) faults_end: Time,
     /// The hosts that recover, once the faults of a script with a `core` have ended.
     pub(super) core: Option<BTreeSet<HostId>>,
     catalogs: BTreeMap<HostId, Catalog>,
 }
 
 impl Observers {
-    pub(super) fn new(members: usize) -> Self {
-        Observers { members, ..Self::default() }
+    pub(super) fn new(members: usize, faults_end: Time) -> Self {
+        Observers { members, faults_end, core: None, catalogs: BTreeMap::new() }
     }
 
     pub(super) fn selects<R: Rider>(&self, world: &World<R>, hosts: &Hosts, host: HostId) -> bool {
@@ -61,13 +63,20 @@ impl Observers {
 
     /// Whether a host is selected as an observer, and could respond to a lookup now.
     pub(super) fn includes<R: Rider>(&self, world: &World<R>, expected: &Expectation, host: HostId) -> bool {
+        world.host(host).frozen == 0 && self.could_include(world, expected, host)
+    }
+
+    /// The same, but also true for a frozen host.
+    pub(super) fn could_include<R: Rider>(
+        &self,
+        world: &World<R>,
+        expected: &Expectation,
+        host: HostId,
+    ) -> bool {
         let machine = world.host(host);
         let has_data =
             machine.config().registry.enabled || !expected.condition().is_some_and(Condition::needs_catalog);
-        machine.node().is_some()
-            && machine.frozen == 0
-            && has_data
-            && self.selects(world, &expected.seen_by, host)
+        machine.node().is_some() && has_data && self.selects(world, &expected.seen_by, host)
     }
 
     /// Brings a host's catalog up to date, and returns it.

@@ -80,6 +80,10 @@ impl Default for Count {
 }
 
 impl Count {
+    pub(super) fn is_below(self, other: Count) -> bool {
+        self.max.is_some_and(|max| max < other.min)
+    }
+
     pub(super) fn contains(self, number: usize) -> bool {
         self.min <= number && self.max.is_none_or(|max| number <= max)
     }

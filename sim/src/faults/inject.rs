@@ -158,11 +158,11 @@ impl<R> Injector<'_, R> {
             let machine = &mut self.hosts[host];
             let undo = match fault_kind {
                 FaultKind::Freeze { .. } => {
-                    machine.frozen += 1;
+                    machine.stall(now, 1, 0);
                     Undo::Thaw(host)
                 }
                 FaultKind::BlockIo { .. } => {
-                    machine.blocked += 1;
+                    machine.stall(now, 0, 1);
                     self.effects.push(Effect::Input(host, HostInput::Stalled(true)));
                     Undo::UnblockIo(host)
                 }
@@ -196,7 +196,7 @@ impl<R> Injector<'_, R> {
                     Undo::SetBack(host)
                 }
                 FaultKind::Suspend { .. } => {
-                    machine.frozen += 1;
+                    machine.stall(now, 1, 0);
                     machine.clock.stop(now, true);
                     Undo::ResumeClock(host)
                 }
@@ -303,12 +303,12 @@ impl<R> Injector<'_, R> {
             Undo::Replace(host, replacement) => self.effects.push(Effect::Replace(host, replacement)),
             Undo::StartSuccessor(host, index) => self.start_successor(host, index),
             Undo::Thaw(host) => {
-                self.hosts[host].frozen -= 1;
+                self.hosts[host].stall(now, -1, 0);
                 self.hosts[host].eased = Some(now);
                 self.effects.push(Effect::Resume(host));
             }
             Undo::UnblockIo(host) => {
-                self.hosts[host].blocked -= 1;
+                self.hosts[host].stall(now, 0, -1);
                 self.hosts[host].eased = Some(now);
                 if self.hosts[host].blocked == 0 {
                     self.effects.push(Effect::Flush(host));

@@ -108,7 +108,7 @@ impl<R> Injector<'_, R> {
 
     /// Freezes a host's process until this fault ends or resumes it.
     fn freeze(&mut self, host: HostId) {
-        self.hosts[host].frozen += 1;
+        self.hosts[host].stall(self.now, 1, 0);
         self.planned().undo.push(Undo::Thaw(host));
     }
 

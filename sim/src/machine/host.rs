@@ -14,6 +14,7 @@ use tidings_core::{
 
 use super::clock::Clock;
 use super::disk::Disk;
+use super::stalls::Stalls;
 use super::wake::WakeSlot;
 use crate::net::stream::StreamName;
 
@@ -211,6 +212,7 @@ pub struct Host<R = ()> {
     pub(crate) overflowed: u64,
     /// The last time a fault that froze, blocked or slowed the process ended.
     pub(crate) eased: Option<Time>,
+    pub(crate) stalls: Stalls,
     /// The last time the clock was wrong, or [`Time::MAX`] if it still is.
     pub(crate) clock_wrong_until: Option<Time>,
     /// Without power, the machine does not even refuse connections.
@@ -255,6 +257,7 @@ impl<R> Host<R> {
             probes_hang: false,
             overflowed: 0,
             eased: None,
+            stalls: Stalls::default(),
             clock_wrong_until: None,
             powered: true,
             lone_life: None,
@@ -345,6 +348,13 @@ impl<R> Host<R> {
     #[must_use]
     pub fn had_wrong_clock_since(&self, time: Time) -> bool {
         self.clock_wrong_until.is_some_and(|until| until >= time)
+    }
+
+    /// Changes the numbers of active faults that freeze the process and that block its I/O.
+    pub(crate) fn stall(&mut self, now: Time, frozen: i32, blocked: i32) {
+        self.frozen = self.frozen.wrapping_add_signed(frozen);
+        self.blocked = self.blocked.wrapping_add_signed(blocked);
+        self.stalls.update(now, self.frozen > 0, self.blocked > 0);
     }
 
     /// Whether the current process has no address to join, and waits for others to find it.

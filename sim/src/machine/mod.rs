@@ -3,4 +3,5 @@
 pub(crate) mod clock;
 pub(crate) mod disk;
 pub(crate) mod host;
+pub(crate) mod stalls;
 pub(crate) mod wake;

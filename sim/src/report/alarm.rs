@@ -77,6 +77,8 @@ pub struct FailureEvent {
 /// Tracks what is needed to classify failure events.
 #[derive(Debug, Default)]
 pub(crate) struct AlarmClassifier {
+    /// A slow or frozen member is not excused unless it has stalled for half of the probe timeout.
+    ignores_short_stalls: bool,
     /// When each host's last probe began.
     probing: Vec<Time>,
     /// Start time of the probe that first accused each host at each incarnation.
@@ -88,6 +90,10 @@ pub(crate) struct AlarmClassifier {
 }
 
 impl AlarmClassifier {
+    pub(crate) fn ignoring_short_stalls() -> Self {
+        AlarmClassifier { ignores_short_stalls: true, ..Self::default() }
+    }
+
     pub(crate) fn on_start(&mut self, now: Time, host: HostId) {
         *entry(&mut self.began, host) = Some(now);
     }
@@ -159,9 +165,10 @@ impl AlarmClassifier {
         // So is one that has left, which looks like a failure if its last message overtakes its intent to leave.
         let has_left = |node: &Node| node.members().get(about).is_some_and(|it| it.state() == State::Left);
         let runs = machine.node().is_some_and(|node| !has_left(node)) && machine.name() == about;
+        let is_stall_long = || machine.stalls.longest(since, now) >= reporter.config().probe.timeout / 2;
         let alarm = if !runs || later(&self.began, subject) {
             Alarm::True
-        } else if machine.was_hampered_since(since) {
+        } else if machine.was_hampered_since(since) && (!self.ignores_short_stalls || is_stall_long()) {
             Alarm::Anomalous
         } else if apart(world, by, subject) || later(&self.cut, subject) {
             Alarm::CutOff

@@ -7,10 +7,11 @@ use std::time::Duration;
 use tidings_core::CommandError;
 
 use super::recovery::Recovery;
-use crate::expect::{Condition, Finding, Reason};
+use crate::expect::{Condition, Excused, Expectation, Finding, Reason, list};
 use crate::faults::{FaultKind, LastingFault};
 use crate::harness::cluster::Cluster;
 use crate::harness::seeds::is_replay;
+use crate::net::HostId;
 use crate::rider::Rider;
 use crate::script::{Scenario, Script};
 use crate::streams::kind;
@@ -20,6 +21,8 @@ use crate::world::World;
 
 /// Lists are wrapped at this column.
 const WIDTH: usize = 110;
+/// A `never` that starts this long after the faults have ended has nothing to do with them.
+const AFTERMATH: Duration = Duration::from_secs(60);
 
 /// What one run has tested.
 #[derive(Debug)]
@@ -28,6 +31,8 @@ pub(crate) struct Coverage {
     faults: Vec<(FaultKind, bool)>,
     work: Vec<Result<(), Option<CommandError>>>,
     pub(crate) findings: Vec<Finding>,
+    excused: Vec<Excused>,
+    first_fault: Option<Duration>,
     pub(crate) invariants: Exercised,
     recovery: Recovery,
     has_riders: bool,
@@ -40,6 +45,8 @@ impl Coverage {
             faults: expanded.fault.iter().map(|it| it.what.clone()).zip(cluster.faults_fired()).collect(),
             work: cluster.work_results(),
             findings: cluster.monitor.as_ref().map(|it| it.borrow().findings()).unwrap_or_default(),
+            excused: cluster.monitor.as_ref().map(|it| it.borrow().excused()).unwrap_or_default(),
+            first_fault: expanded.fault.iter().map(|it| it.at).min(),
             invariants: cluster.exercised.clone(),
             recovery,
             has_riders: World::<R>::has_riders(),
@@ -80,6 +87,73 @@ struct Met {
     times: Option<(Duration, Duration)>,
     /// The most in one seed.
     false_failures: usize,
+    /// In all seeds together.
+    excused_failures: usize,
+    unchecked: BTreeMap<HostId, usize>,
+    /// Most of the named observers were never checked.
+    mostly_unchecked: usize,
+    /// The state was reached before the first fault, although that began before the deadline.
+    before_faults: usize,
+}
+
+impl Met {
+    fn add(
+        &mut self,
+        expected: &Expectation,
+        finding: &Finding,
+        excused: &Excused,
+        first_fault: Option<Duration>,
+    ) {
+        match *finding {
+            Finding::Reached(time) => {
+                self.times =
+                    Some(self.times.map_or((time, time), |(min, max)| (min.min(time), max.max(time))));
+                self.before_faults +=
+                    usize::from(first_fault.is_some_and(|at| expected.at + time < at && at < expected.end()));
+            }
+            Finding::Held { false_failures } => self.false_failures = self.false_failures.max(false_failures),
+            _ => return,
+        }
+        self.seeds += 1;
+        self.excused_failures += excused.failures.len();
+        self.mostly_unchecked += usize::from(excused.is_majority);
+        excused.observers.iter().for_each(|host| *self.unchecked.entry(*host).or_default() += 1);
+    }
+
+    /// Why the expectation has tested less than it seems to. `time` is the script's.
+    fn problem(&self, expected: &Expectation, time: Duration) -> Option<&'static str> {
+        let forbids = expected.never.is_some() || expected.false_failures_max.is_some();
+        Some(if self.seeds == 0 {
+            "never applied, because too few members were running"
+        } else if self.times.is_some_and(|(_, longest)| longest.is_zero()) {
+            "was already met at its start, so its deadline was not tested; change `at`, or use `always`"
+        } else if self.before_faults == self.seeds {
+            "was always met before the first fault; move `at` to the fault, or end `within` before it"
+        } else if self.mostly_unchecked == self.seeds {
+            "never checked most members in `seen_by`, because they were down or frozen"
+        } else if expected.never.as_ref().is_some_and(Condition::is_impossible) {
+            "cannot fail, because there are never more healthy instances than registered ones"
+        } else if forbids && expected.at >= time + AFTERMATH {
+            "starts a minute or more after `time`, when nothing happens anymore; lower `at`, or raise `time`"
+        } else {
+            return None;
+        })
+    }
+
+    fn describe_excused(&self) -> String {
+        let mut text = String::new();
+        if self.excused_failures > 0 {
+            text += &format!("; excused failures of stalled or cut-off members: {}", self.excused_failures);
+        }
+        if !self.unchecked.is_empty() {
+            let hosts = self
+                .unchecked
+                .iter()
+                .map(|(host, seeds)| format!("n{host} ({seeds} of {} seeds)", self.seeds));
+            text += &format!("; never checked: {}", list(hosts));
+        }
+        text
+    }
 }
 
 impl<'a> Summary<'a> {
@@ -121,18 +195,8 @@ impl<'a> Summary<'a> {
                 Err(first) => *error = error.take().or(first.clone()),
             }
         }
-        for (met, finding) in self.expectations.iter_mut().zip(&run.findings) {
-            match *finding {
-                Finding::Reached(time) => {
-                    met.times =
-                        Some(met.times.map_or((time, time), |(min, max)| (min.min(time), max.max(time))))
-                }
-                Finding::Held { false_failures } => {
-                    met.false_failures = met.false_failures.max(false_failures)
-                }
-                _ => continue,
-            }
-            met.seeds += 1;
+        for (index, (finding, excused)) in run.findings.iter().zip(&run.excused).enumerate() {
+            self.expectations[index].add(&self.scenario.expect[index], finding, excused, run.first_fault);
         }
         self.invariants.merge(&run.invariants);
         self.has_riders |= run.has_riders;
@@ -217,14 +281,9 @@ impl<'a> Summary<'a> {
             warnings.extend((!is_intended).then(|| format!("{} never succeeded: {why}", self.task(index))));
         }
         for (expected, met) in expect.iter().zip(&self.expectations) {
-            let problem = match met.times {
-                _ if met.seeds == 0 => "never applied, because too few members were running",
-                Some((_, Duration::ZERO)) => {
-                    "was already met at its start, so its deadline was not tested; change `at`, or use `always`"
-                }
-                _ => continue,
-            };
-            warnings.push(format!("line {}: the expectation {problem}", expected.line));
+            let problem = met.problem(expected, script.time);
+            warnings
+                .extend(problem.map(|problem| format!("line {}: the expectation {problem}", expected.line)));
         }
     }
 
@@ -292,7 +351,13 @@ impl fmt::Display for Summary<'_> {
                 }
                 _ => String::new(),
             };
-            writeln!(f, "line {}: expectation met {}{detail}", expected.line, share(met.seeds))?;
+            writeln!(
+                f,
+                "line {}: expectation met {}{detail}{}",
+                expected.line,
+                share(met.seeds),
+                met.describe_excused()
+            )?;
         }
         if !self.random.is_empty() {
             let mut line = "random faults (fired/generated):".to_owned();

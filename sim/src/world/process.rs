@@ -38,6 +38,7 @@ impl<R: Rider> World<R> {
         }
         if machine.must_wait(now, &input) {
             if let Some(dropped) = machine.wait(input) {
+                machine.stalls.add(now, Duration::MAX);
                 self.lose_arrived(host, &dropped, LostTo::SocketBuffer);
             }
         } else {
@@ -163,6 +164,8 @@ impl<R: Rider> World<R> {
         let machine = &mut self.hosts[host];
         if machine.machine.service > Duration::ZERO {
             machine.busy_until = now + machine.machine.service;
+            let wait = machine.machine.service.saturating_mul(machine.backlog() as u32 + 1);
+            machine.stalls.add(now, wait);
             self.resume_when_idle(host);
         }
         self.arm(host);

@@ -29,6 +29,25 @@ fn a_script_that_tests_nothing_warns_and_fails_only_if_strict() {
             "[[expect]]; within = '1s'; eventually.membership = { members = [0], status = 'alive' }",
             "already met",
         ),
+        (
+            "[[work]]; at = '1s'; do.event = { members = [0], name = 'x' }; \
+             [[fault]]; at = '9s'; do.loss.rate = 0.1; [[expect]]; within = '20s'; eventually.event.name = 'x'",
+            "met before the first fault",
+        ),
+        (
+            "[registry]; [[work]]; at = '1s'; do.registry.register = { members = [0], service = 'web' }; \
+             [[expect]]; never.service = { name = 'web', instances = 2, healthy = 3 }",
+            "cannot fail",
+        ),
+        (
+            "[[expect]]; at = '5m'; for = '1s'; never.membership = { members = 'all', status = 'failed' }",
+            "a minute or more after `time`",
+        ),
+        (
+            "[[work]]; at = '3s'; do.event = { members = [0], name = 'x' }; [[fault]]; at = '1s'; do.crash.members = [1, 2, 3]; \
+             [[expect]]; at = '2s'; within = '5s'; seen_by = 'all'; eventually.event.name = 'x'",
+            "never checked most members",
+        ),
     ] {
         let path = file("empty.toml", &format!("members = 4; time = '20s'; {lines}").replace("; ", "\n"));
         let path = path.to_str().unwrap();
@@ -106,5 +125,16 @@ fn the_summary_says_that_a_fault_was_cut_short() {
             format!("members = 3\ntime = '10s'\n[[fault]]\nat = '1s'\nfor = '{lasts}'\ndo.loss.rate = 0.5");
         let summary = text(&sim(&["run", file("cut.toml", &lines).to_str().unwrap()]).stderr);
         assert!(summary.contains("`loss` fired") && summary.contains("ended early") == is_cut, "{summary}");
+    }
+}
+
+#[test]
+fn the_summary_counts_what_faults_have_excused() {
+    let lines = "members = 4; time = '30s'; [[fault]]; at = '1s'; do.freeze.members = [3]; \
+                 [[expect]]; at = '2s'; seen_by = 'all'; false_failures_max = 0";
+    let path = file("excused.toml", &lines.replace("; ", "\n"));
+    let summary = text(&sim(&["check", path.to_str().unwrap(), "--seeds", "0..2"]).stderr);
+    for part in ["excused failures of stalled or cut-off members: 2", "never checked: n3 (2 of 2 seeds)"] {
+        assert!(summary.contains(part), "{summary}");
     }
 }

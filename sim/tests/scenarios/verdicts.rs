@@ -1,6 +1,189 @@
 //! Tests the verdicts themselves. A fault that is too small to matter must not change one.
 
+use quickcheck::{Arbitrary, Gen};
+use quickcheck_macros::quickcheck;
+use tidings_sim::Scenario;
+
 use super::unmet;
+
+/// Each script has the faults that make it fail, and passes without them. `N` is a member other than 0.
+const SCRIPTS: [(&str, &str, &str); 6] = [
+    (
+        "work = [{ at = '12s', do.event = { members = [0], name = 'x' } }]",
+        "{ at = '10s', for = '20s', do.partition = { shape = { apart = [N] } } },",
+        "at = '11s', within = '5s', seen_by = 'all', eventually.event = { name = 'x' }",
+    ),
+    (
+        "registry = {}\nwork = [{ at = '12s', do.registry.register = { members = [0], service = 'web' } }]",
+        "{ at = '10s', for = '20s', do.partition = { shape = { apart = [N] } } },",
+        "at = '11s', within = '5s', eventually.service = { name = 'web', healthy = 1 }",
+    ),
+    (
+        "",
+        "{ at = '3s', do.power-loss = { members = [N] } },",
+        "at = '1s', never.membership = { members = [N], status = 'failed' }",
+    ),
+    (
+        "registry = {}\nwork = [{ at = '1s', do.registry.register = { members = 'all', service = 'web' } }]",
+        "{ at = '5s', do.power-loss = { members = [N] } },",
+        "at = '4s', always.service = { name = 'web', healthy = { min = 5 } }",
+    ),
+    (
+        "config = { stream_fallback = false }",
+        "{ at = '1s', do.loss = { rate = 0.8 } },",
+        "false_failures_max = 0",
+    ),
+    (
+        "work = [{ at = '12s', do.event = { members = [0], name = 'x' } }]",
+        "{ at = '10s', for = '20s', do.block = { links = { from = 'all', to = [N] } } },",
+        "at = '11s', within = '5s', seen_by = [N], eventually.event = { name = 'x' }",
+    ),
+];
+
+/// Faults that are too short or too weak to matter. `M` selects their members. Those without `for` last until the end.
+const NEGLIGIBLE: [&str; 32] = [
+    "for = '1ms', do.freeze = { members = M }",
+    "for = '1ms', do.suspend = { members = M }",
+    "for = '1ms', do.block-io = { members = M }",
+    "for = '1ms', do.full-disk = { members = M }",
+    "for = '1ms', do.partition = { shape = 'halves' }",
+    "for = '1ms', do.flap = { shape = 'halves', every = '1ms' }",
+    "for = '1ms', do.mend = { shape = 'halves', stages = 2 }",
+    "for = '1ms', do.block = { links = { from = M } }",
+    "for = '1ms', do.reject = { links = { to = M } }",
+    "for = '1ms', do.clog = { links = { to = M } }",
+    "for = '1ms', do.swizzle-clog = { members = M, over = '1ms' }",
+    "for = '1ms', do.reset-streams = { members = M }",
+    "for = '1ms', do.drop-type = { message = 'ack' }",
+    "for = '1ms', do.clock-back = { members = M, by = '1ms' }",
+    "do.naps = { members = M, on = '1ms', off = '500ms' }",
+    "do.pauses = { members = M, on = '1ms', off = '499ms' }",
+    "do.slow-cpu = { members = M, service = '10us' }",
+    "do.slow-disk = { members = M, write = '1ms' }",
+    "do.clock-jump = { members = M, by = '1ms' }",
+    "do.clock-drift = { members = M, ppm = 1 }",
+    "do.coarse-timers = { members = M, grain = '1ms' }",
+    "do.late-timers = { members = M, by = '1ms' }",
+    "do.loss = { rate = 0.0001 }",
+    "do.burst = { enter = 0.0001, leave = 1.0 }",
+    "do.duplicate = { rate = 0.01, later = '1ms' }",
+    "do.reorder = { rate = 0.01, later = '1ms' }",
+    "do.replay = { rate = 0.01, after = '1ms', until = '2ms' }",
+    "do.truncate = { rate = 0.0001 }",
+    "do.drop-nth = { nth = 3 }",
+    "do.delay = { min = '1us', mean = '1us' }",
+    "do.rate = { bytes_per_second = 100000000, queue_bytes = 10000000 }",
+    "do.slow-streams = { bytes_per_second = 100000000 }",
+];
+
+/// A restart loses state, so it may fail a script that would pass. It still explains no failure.
+const RESTARTS: [&str; 2] =
+    ["for = '1ms', do.crash = { members = [N] }", "for = '1ms', do.power-loss = { members = [N] }"];
+
+#[derive(Clone, Debug)]
+struct Case {
+    seed: u64,
+    members: usize,
+    victim: usize,
+    script: usize,
+    /// The start and the members of the negligible fault.
+    micros: u64,
+    selection: &'static str,
+}
+
+impl Arbitrary for Case {
+    fn arbitrary(g: &mut Gen) -> Case {
+        let members = 5 + usize::arbitrary(g) % 2;
+        // The fault may span the start of an `eventually`, or its deadline.
+        let times = [10_999_500, 15_999_500, 11_000_000 + u64::arbitrary(g) % 5_000_000, 1_000_000];
+        Case {
+            seed: u64::arbitrary(g),
+            members,
+            victim: 1 + usize::arbitrary(g) % (members - 1),
+            script: usize::arbitrary(g) % SCRIPTS.len(),
+            micros: *g.choose(&times).unwrap(),
+            selection: g.choose(&["[N]", "[0]", "'all'"]).unwrap(),
+        }
+    }
+}
+
+impl Case {
+    fn assert_verdict(&self, should_fail: bool, fault: &str) {
+        let (rest, cause, expectation) = SCRIPTS[self.script];
+        let (members, cause) = (self.members, if should_fail { cause } else { "" });
+        let fault = format!("{{ at = '{}us', {} }}", self.micros, fault.replace('M', self.selection));
+        let text = format!(
+            "members = {members}\ntime = '40s'\n{rest}\nfault = [{cause} {fault}]\nexpect = [{{ {expectation} }}]"
+        );
+        let text = text.replace('N', &self.victim.to_string());
+        assert_eq!(unmet(&text, self.seed).is_some(), should_fail, "seed {}:\n{text}", self.seed);
+    }
+}
+
+#[quickcheck]
+fn a_negligible_fault_changes_no_verdict(case: Case, first: u8) {
+    for fault in NEGLIGIBLE.iter().cycle().skip(first.into()).step_by(7).take(3) {
+        case.assert_verdict(true, fault);
+        case.assert_verdict(false, fault);
+    }
+    if SCRIPTS[case.script].2.contains("eventually") {
+        case.assert_verdict(true, RESTARTS[usize::from(first) % 2]);
+    }
+}
+
+/// The last observer to miss a deadline, and the members that are wrongly failed, are where an exemption would hide most.
+#[test]
+fn no_kind_of_fault_excuses_a_missed_deadline_or_a_false_failure() {
+    for (seed, fault) in (0..).zip(NEGLIGIBLE) {
+        let case = Case { seed, members: 5, victim: 3, script: 0, micros: 13_000_000, selection: "[N]" };
+        case.assert_verdict(true, fault);
+        Case { script: 4, micros: 1_000_000, selection: "'all'", ..case }.assert_verdict(true, fault);
+    }
+}
+
+#[test]
+fn an_observer_is_checked_after_a_long_fault_unless_that_explains_its_miss() {
+    let event = "at = '11s', within = '5s', eventually.event = { name = 'x' }";
+    let partition = "{ at = '10s', do.partition = { shape = { apart = [3] } } }";
+    for (faults, expectation, should_fail) in [
+        ("{ at = '11.5s', for = '8s', do.freeze = { members = [3] } }".to_owned(), event, false),
+        (
+            format!("{{ at = '11.5s', for = '8s', do.freeze = {{ members = [3] }} }}, {partition}"),
+            event,
+            true,
+        ),
+        ("{ at = '11.5s', for = '8s', do.crash = { members = [3] } }".to_owned(), event, false),
+        ("{ at = '11.5s', do.crash = { members = [3], return = 'never' } }".to_owned(), event, false),
+        // Each of the two would have to see the other one as failed, which is over by the time that it thaws.
+        (
+            "{ at = '2s', for = '20s', do.freeze = { members = [3, 4] } }".to_owned(),
+            "at = '2s', within = '25s', eventually.membership = { members = [3, 4], status = 'failed' }",
+            false,
+        ),
+    ] {
+        let (work, ..) = SCRIPTS[0];
+        let text =
+            format!("members = 5\ntime = '40s'\n{work}\nfault = [{faults}]\nexpect = [{{ {expectation} }}]");
+        (0..5).for_each(|seed| assert_eq!(unmet(&text, seed).is_some(), should_fail, "seed {seed}:\n{text}"));
+    }
+}
+
+#[test]
+fn a_long_stall_excuses_a_failure() {
+    for fault in [
+        "freeze = { members = [3] }",
+        "block-io = { members = [3] }",
+        "slow-cpu = { members = [3], service = '2s' }",
+    ] {
+        let script = format!("members = 5\ntime = '40s'\n[[fault]]\nat = '1s'\ndo.{fault}\n[[expect]]\n");
+        assert!(
+            unmet(&format!("{script}never.membership = {{ members = [3], status = 'failed' }}"), 1).is_some()
+        );
+        let limit =
+            Scenario::parse(&format!("{script}seen_by = [0, 1, 2, 4]\nfalse_failures_max = 0")).unwrap();
+        limit.check(0..3);
+    }
+}
 
 #[test]
 fn a_slow_host_works_off_its_queue_after_its_io_was_blocked() {

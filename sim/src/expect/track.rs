@@ -1,0 +1,390 @@
+//! Follows one expectation through a run.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use tidings_core::{Incarnation, Member, Time};
+
+use super::absent::Absentees;
+use super::describe::{Cause, Events, Explanation, Reason};
+use super::observe::{Observers, Seen};
+use super::{Condition, Expectation, Hosts, INVARIANT, InstanceStatus, MemberStatus, Topic};
+use crate::net::HostId;
+use crate::report::Alarm;
+use crate::rider::Rider;
+use crate::watch::Violation;
+use crate::world::World;
+
+/// Maximum number of false failures that an explanation lists.
+const FALSE_FAILURES_LISTED: usize = 5;
+
+/// The progress of an expectation in one run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Finding {
+    Waiting,
+    Active,
+    /// The members reached the state after this time.
+    Reached(Duration),
+    Held {
+        false_failures: usize,
+    },
+    /// The expectation is about the running members, and there were too few.
+    Skipped,
+    Failed(Vec<Reason>),
+}
+
+/// What faults have kept an expectation from checking in one run.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Excused {
+    /// The observers that were never checked.
+    pub(crate) observers: BTreeSet<HostId>,
+    /// They are more than half of those that the script names.
+    pub(crate) is_majority: bool,
+    /// Failures of running members that do not count as false.
+    pub(crate) failures: BTreeSet<(String, Incarnation)>,
+}
+
+#[derive(Debug)]
+pub(super) struct Track {
+    pub(super) expected: Expectation,
+    pub(super) finding: Finding,
+    pub(super) excused: Excused,
+    pub(super) events: Events,
+    /// An observer has seen something that the expectation is about.
+    is_observed: bool,
+    /// An observer that has yet to reach the state. Until it has, the others need not be read.
+    straggler: Option<HostId>,
+    /// The digests of each observer's state when it was last read.
+    last_read: BTreeMap<HostId, (u64, u64, usize)>,
+    false_failures: BTreeMap<(String, Incarnation), (Time, HostId)>,
+    /// The named observers that were running at some point, or that had reached the state of an `eventually`.
+    checked: BTreeSet<HostId>,
+    /// When each observer of an `eventually` has crashed, if it had yet to reach the state.
+    crashed: BTreeMap<HostId, Time>,
+    /// Set once all running observers have reached the state, if others were frozen or down.
+    absentees: Option<Absentees>,
+}
+
+impl Track {
+    pub(super) fn new(expected: &Expectation) -> Self {
+        Track {
+            expected: expected.clone(),
+            finding: Finding::Waiting,
+            excused: Excused::default(),
+            events: Events::default(),
+            is_observed: false,
+            straggler: None,
+            last_read: BTreeMap::new(),
+            false_failures: BTreeMap::new(),
+            checked: BTreeSet::new(),
+            crashed: BTreeMap::new(),
+            absentees: None,
+        }
+    }
+
+    pub(super) fn start(&self) -> Time {
+        Time::ZERO + self.expected.at
+    }
+
+    /// When the expectation must next be [concluded](Self::conclude).
+    pub(super) fn end(&self) -> Time {
+        self.absentees.as_ref().map_or(Time::ZERO + self.expected.end(), Absentees::next_deadline)
+    }
+
+    /// A host's process is about to end.
+    pub(super) fn on_stop<R: Rider>(&mut self, world: &World<R>, observers: &mut Observers, host: HostId) {
+        if self.expected.eventually.is_none() || !observers.could_include(world, &self.expected, host) {
+            return;
+        }
+        if let Some(absentees) = &mut self.absentees {
+            absentees.on_stop(world.now(), host);
+        } else if self.sees_wrong(world, observers, host) {
+            self.crashed.insert(host, world.now());
+        } else {
+            self.crashed.remove(&host);
+            self.checked.insert(host);
+        }
+    }
+
+    /// `host` has reported that a member failed. `subject` is that member's host.
+    pub(super) fn on_failure<R: Rider>(
+        &mut self,
+        world: &World<R>,
+        observers: &Observers,
+        (host, subject): (HostId, Option<HostId>),
+        (member, alarm): (&Member, Alarm),
+    ) -> Result<(), Violation> {
+        let Some(most) = self.expected.false_failures_max else { return Ok(()) };
+        if alarm == Alarm::True || !observers.includes(world, &self.expected, host) {
+            return Ok(());
+        }
+        // All members report the same failure, so it counts once.
+        let failure = (member.name().to_owned(), member.incarnation());
+        if !alarm.is_false() {
+            self.excused.failures.insert(failure);
+            return Ok(());
+        }
+        self.false_failures.entry(failure).or_insert((world.now(), host));
+        if self.false_failures.len() <= most {
+            return Ok(());
+        }
+        let mut all = Vec::from_iter(self.false_failures.iter().map(|((name, _), (at, by))| (at, by, name)));
+        all.sort();
+        let mut why = Explanation::of(Cause::FalseFailures, format!("false failures so far: {}", all.len()));
+        why.lines.extend(all[all.len().saturating_sub(FALSE_FAILURES_LISTED)..].iter().map(
+            |(at, by, name)| {
+                format!(
+                    "{} saw {name} as failed at {at} (actually running and reachable)",
+                    world.host(**by).name()
+                )
+            },
+        ));
+        why.hosts.extend([host].into_iter().chain(subject));
+        self.fail(world, world.now(), why)
+    }
+
+    /// All running observers have reached the state. The others are checked when they are back.
+    fn on_reached<R: Rider>(&mut self, world: &World<R>, observers: &mut Observers, at: Time) {
+        let mut absentees = Absentees::new((self.start(), self.end()), at);
+        for (host, machine) in world.hosts().iter().enumerate() {
+            if machine.node().is_none() {
+                self.crashed
+                    .get(&host)
+                    .into_iter()
+                    .for_each(|since| absentees.add_crashed(host, machine, *since, at));
+            } else if !observers.could_include(world, &self.expected, host) {
+            } else if machine.frozen > 0 && self.sees_wrong(world, observers, host) {
+                absentees.add_frozen(host, machine, at);
+            } else {
+                self.checked.insert(host);
+            }
+        }
+        self.absentees = Some(absentees);
+        self.finish_if_all_are_back(world, observers);
+    }
+
+    /// Reads the observers after the running ones have reached the state.
+    fn check_absentees<R: Rider>(
+        &mut self,
+        world: &World<R>,
+        observers: &mut Observers,
+        at: Time,
+        stepped: Option<&[HostId]>,
+    ) {
+        let Some(mut absentees) = self.absentees.take() else { return };
+        for host in stepped.map_or_else(|| Vec::from_iter(0..world.hosts().len()), <[_]>::to_vec) {
+            if !self.has_changed(world, host) || !observers.includes(world, &self.expected, host) {
+                continue;
+            }
+            let is_right = !self.sees_wrong(world, observers, host);
+            absentees.on_read(at, host, world.host(host), is_right);
+            if is_right {
+                self.checked.insert(host);
+            }
+        }
+        self.absentees = Some(absentees);
+        self.finish_if_all_are_back(world, observers);
+    }
+
+    fn finish_if_all_are_back<R: Rider>(&mut self, world: &World<R>, observers: &Observers) {
+        if let Some(absentees) = self.absentees.take_if(|it| it.is_empty()) {
+            self.finding = Finding::Reached(absentees.longest_time());
+            self.note_unchecked(world, observers);
+        }
+    }
+
+    fn note_unchecked<R: Rider>(&mut self, world: &World<R>, observers: &Observers) {
+        if self.expected.seen_by == Hosts::Running {
+            return;
+        }
+        // A member is not asked about itself.
+        let has_subject = |observer: HostId| match self.expected.condition() {
+            Some(Condition::Membership { members, .. }) => {
+                (0..world.hosts().len()).any(|it| it != observer && observers.selects(world, members, it))
+            }
+            _ => true,
+        };
+        let is_named =
+            |host: &HostId| observers.selects(world, &self.expected.seen_by, *host) && has_subject(*host);
+        let named = Vec::from_iter((0..world.hosts().len()).filter(is_named));
+        self.excused.observers.extend(named.iter().filter(|host| !self.checked.contains(host)));
+        self.excused.is_majority = 2 * self.excused.observers.len() > named.len();
+    }
+
+    fn unused_topic(&self, topics: &BTreeSet<Topic>) -> Option<Topic> {
+        self.expected.condition()?.topic().filter(|topic| !topics.contains(topic))
+    }
+
+    /// Checks the state at the time `at`. `stepped` has the hosts that may have changed, or is `None` for all.
+    pub(super) fn check<R: Rider>(
+        &mut self,
+        world: &World<R>,
+        observers: &mut Observers,
+        topics: &BTreeSet<Topic>,
+        at: Time,
+        stepped: Option<&[HostId]>,
+    ) -> Result<(), Violation> {
+        let all = 0..world.hosts().len();
+        if stepped.is_none() {
+            self.last_read.clear();
+        }
+        if self.absentees.is_some() {
+            self.check_absentees(world, observers, at, stepped);
+            return Ok(());
+        }
+        if self.expected.eventually.is_some() {
+            if let Some(stepped) = stepped {
+                let is_awaited = |straggler: Option<HostId>, host| {
+                    straggler.is_none_or(|it| it == host || world.host(it).frozen > 0)
+                };
+                if !stepped
+                    .iter()
+                    .any(|host| is_awaited(self.straggler, *host) && self.has_changed(world, *host))
+                {
+                    return Ok(());
+                }
+            }
+            self.is_observed = false;
+            let first = self.straggler.unwrap_or(0);
+            self.straggler =
+                (first..all.end).chain(0..first).find(|host| self.is_wrong(world, observers, *host));
+            if let Some(host) = self.straggler {
+                self.has_changed(world, host);
+            }
+            if self.straggler.is_none() && self.is_observed && self.unused_topic(topics).is_none() {
+                self.on_reached(world, observers, at);
+            }
+            return Ok(());
+        }
+        if at >= self.end() {
+            return Ok(());
+        }
+        let mut is_wrong = |host| self.has_changed(world, host) && self.is_wrong(world, observers, host);
+        let is_broken = match stepped {
+            Some(stepped) => stepped.iter().copied().any(is_wrong),
+            None => all.clone().any(&mut is_wrong),
+        };
+        if is_broken && let Some(why) = observers.explain(world, &self.expected, &self.events) {
+            return self.fail(world, at, why);
+        }
+        if self.expected.always.is_some() && stepped.is_none() && !self.has_observer(world, observers) {
+            return self.fail(world, at, unobserved(false));
+        }
+        Ok(())
+    }
+
+    fn has_observer<R: Rider>(&self, world: &World<R>, observers: &Observers) -> bool {
+        (0..world.hosts().len()).any(|host| observers.includes(world, &self.expected, host))
+    }
+
+    /// Whether a host's state differs from when this was last asked.
+    fn has_changed<R: Rider>(&mut self, world: &World<R>, host: HostId) -> bool {
+        let Some(node) = world.host(host).node().filter(|_| world.host(host).frozen == 0) else {
+            return false;
+        };
+        let state =
+            (node.members().all().digest(), node.registry().records().digest(), self.events.at(host).1);
+        self.last_read.insert(host, state) != Some(state)
+    }
+
+    /// Reads a host even if it is frozen.
+    fn sees_wrong<R: Rider>(&self, world: &World<R>, observers: &mut Observers, host: HostId) -> bool {
+        observers.sightings(world, &self.expected, self.events.at(host)).any(|it| !it.is_right)
+    }
+
+    fn is_wrong<R: Rider>(&mut self, world: &World<R>, observers: &mut Observers, host: HostId) -> bool {
+        if !observers.includes(world, &self.expected, host) {
+            return false;
+        }
+        if self.expected.eventually.is_none() && self.expected.seen_by != Hosts::Running {
+            self.checked.insert(host);
+        }
+        let Track { expected, events, is_observed, .. } = self;
+        if expected.false_failures_max.is_some() && !*is_observed {
+            let is_running_peer =
+                |other: HostId| other != host && world.host(host).member(world.host(other).name()).is_some();
+            *is_observed = world.living().into_iter().any(is_running_peer);
+        }
+        observers.sightings(world, expected, events.at(host)).any(|it| {
+            // That a missing instance is never critical proves nothing.
+            let is_absent = matches!(
+                it.seen,
+                Seen::Member(MemberStatus::Absent) | Seen::Instance(InstanceStatus::Absent)
+            );
+            *is_observed |= !is_absent || expected.never.is_none();
+            !it.is_right
+        })
+    }
+
+    /// Decides an expectation whose time is over.
+    pub(super) fn conclude<R: Rider>(
+        &mut self,
+        world: &World<R>,
+        observers: &mut Observers,
+        topics: &BTreeSet<Topic>,
+    ) -> Result<(), Violation> {
+        if self.finding != Finding::Active {
+            return Ok(());
+        }
+        if let Some(absentees) = &mut self.absentees {
+            let Some(remark) =
+                absentees.expire(world, (observers, &self.expected), &mut self.excused.observers)
+            else {
+                self.finish_if_all_are_back(world, observers);
+                return Ok(());
+            };
+            let Some(mut why) = observers.explain(world, &self.expected, &self.events) else {
+                unreachable!("an overdue observer is running, and has not reached the state")
+            };
+            why.lines.push(remark);
+            return self.fail(world, world.now(), why);
+        }
+        let is_about_running =
+            self.expected.condition().and_then(Condition::members) == Some(&Hosts::Running);
+        let running =
+            (0..world.hosts().len()).filter(|host| observers.selects(world, &Hosts::Running, *host)).count();
+        let why = if let Some(topic) = self.unused_topic(topics) {
+            let line = match &topic {
+                Topic::Service(name) => {
+                    format!("no member has registered a service named {name:?}; check the spelling")
+                }
+                Topic::Event(name) => {
+                    format!("no member has sent an event named {name:?}; check the spelling")
+                }
+            };
+            Explanation::of(Cause::Unused(topic), line)
+        } else if let Some(why) =
+            self.straggler.and_then(|_| observers.explain(world, &self.expected, &self.events))
+        {
+            why
+        } else if self.is_observed {
+            self.finding = Finding::Held { false_failures: self.false_failures.len() };
+            self.note_unchecked(world, observers);
+            return Ok(());
+        } else if is_about_running && running < 2 {
+            self.finding = Finding::Skipped;
+            return Ok(());
+        } else {
+            unobserved(self.has_observer(world, observers))
+        };
+        self.fail(world, self.end(), why)
+    }
+
+    fn fail<R: Rider>(&mut self, world: &World<R>, at: Time, why: Explanation) -> Result<(), Violation> {
+        self.finding = Finding::Failed(why.reasons);
+        Err(Violation {
+            invariant: INVARIANT.into(),
+            at,
+            members: why.hosts.iter().map(|host| world.host(*host).name().to_owned()).collect(),
+            what: format!("line {}: {}\n{}", self.expected.line, self.expected, why.lines.join("\n")),
+        })
+    }
+}
+
+fn unobserved(has_observer: bool) -> Explanation {
+    let why = match has_observer {
+        true => "the members in `seen_by` knew of no other member or instance that it selects",
+        false => "every member in `seen_by` was down, was frozen or had no catalog",
+    };
+    Explanation::of(Cause::Unobserved(has_observer), format!("nobody could observe this: {why}"))
+}
