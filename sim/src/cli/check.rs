@@ -1,5 +1,6 @@
 //! `tidings-sim check`: runs a script with many seeds, in parallel.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -11,9 +12,9 @@ use indicatif::{ProgressBar, ProgressStyle};
 use super::federation::{self, AnyScript};
 use super::{Failure, Printer, describe, is_printed, junit, pages, print_line, run_again, warn, write};
 use crate::federation::Figures;
-use crate::paper::pool::map_parallel;
-use crate::run::{Outcome, Run, Summary};
-use crate::script::Scenario;
+use crate::paper::pool::{Pool, map_parallel};
+use crate::report::Recording;
+use crate::run::{Coverage, Outcome, Run, Summary};
 use crate::statistics::Statistics;
 
 #[derive(Debug, Args)]
@@ -23,9 +24,10 @@ pub(super) struct Check {
     /// Range of seeds to run, as `A..B` (B is exclusive).
     #[arg(long, default_value = "0..100", value_parser = seeds)]
     seeds: (u64, u64),
-    /// Number of simulations to run in parallel.
-    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=1024))]
-    jobs: u16,
+    /// Number of simulations to run in parallel. The results and their order do not depend on it. Default: one per CPU
+    /// core.
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1024))]
+    jobs: Option<u16>,
     /// Do not start any more seeds after this much wall-clock time (for example, `60s`).
     #[arg(long, value_parser = crate::span::parse)]
     budget: Option<Duration>,
@@ -48,6 +50,48 @@ pub(super) struct Check {
     /// statistics cover false positives, traffic, and the times for failure detection, dissemination and convergence.
     #[arg(long)]
     stats: Option<PathBuf>,
+}
+
+/// What one seed has produced.
+struct Finished {
+    outcome: Outcome,
+    /// The description of its violation.
+    violation: Option<String>,
+    coverage: Option<Coverage>,
+    recording: Option<Recording>,
+    figures: Figures,
+}
+
+/// Combines the seeds in their order, so that the results do not depend on the number of threads.
+#[derive(Default)]
+struct Results<'a> {
+    /// The seeds that have finished before an earlier one.
+    waiting: BTreeMap<u64, Finished>,
+    /// A violation has ended the check. Seeds that were already running do not count.
+    is_over: bool,
+    outcomes: Vec<Outcome>,
+    statistics: Statistics,
+    figures: Figures,
+    summary: Option<Summary<'a>>,
+}
+
+impl Results<'_> {
+    /// Takes one seed, and prints the violations whose turn has come.
+    fn add(&mut self, check: &Check, finished: Finished, print: impl Fn(String)) {
+        self.waiting.insert(finished.outcome.seed, finished);
+        while !self.is_over
+            && let Some(next) = self.waiting.remove(&(check.seeds.0 + self.outcomes.len() as u64))
+        {
+            if let (Some(summary), Some(coverage)) = (&mut self.summary, &next.coverage) {
+                summary.add(coverage);
+            }
+            next.recording.iter().for_each(|recording| self.statistics.add(&next.outcome, recording));
+            self.figures.merge(next.figures);
+            self.is_over = next.violation.is_some() && !check.collect;
+            next.violation.into_iter().for_each(&print);
+            self.outcomes.push(next.outcome);
+        }
+    }
 }
 
 /// Parses a seed range of the form `A..B`.
@@ -110,12 +154,11 @@ impl Check {
     ) -> (Vec<Outcome>, Statistics, Vec<String>) {
         let (from, to) = self.seeds;
         let stop = AtomicBool::new(false);
-        let statistics = Mutex::new(Statistics::default());
-        let figures = Mutex::new(Figures::default());
-        let summary = Mutex::new(match script {
+        let summary = match script {
             AnyScript::Cluster(scenario) => Some(Summary::new(scenario)),
             AnyScript::Federation(_) => None,
-        });
+        };
+        let results = Mutex::new(Results { summary, ..Results::default() });
         let bar = ProgressBar::new(to - from);
         if let Ok(style) =
             ProgressStyle::with_template("{elapsed} [{bar:40}] {pos}/{len} seeds, {eta} remaining {msg}")
@@ -124,58 +167,54 @@ impl Check {
         }
         let may_start =
             || !stop.load(Ordering::Relaxed) && self.budget.is_none_or(|most| wall.elapsed() < most);
-        let outcomes = map_parallel(from..to, self.jobs.into(), may_start, |seed| {
-            let (violation, outcome) = match script {
-                AnyScript::Cluster(script) => {
-                    let Run { outcome, coverage, .. } = self.run_seed(script, seed, &statistics);
-                    if let Some(summary) = &mut *summary.lock().unwrap_or_else(PoisonError::into_inner) {
-                        summary.add(&coverage);
-                    }
-                    (describe(&self.script, &outcome), outcome)
-                }
-                AnyScript::Federation(script) => {
-                    let (outcome, measured) = federation::run_seed(script, seed, self.twice);
-                    figures.lock().unwrap_or_else(PoisonError::into_inner).merge(measured);
-                    (federation::describe(&self.script, &outcome), outcome)
-                }
-            };
-            if let Some(text) = violation {
-                bar.suspend(|| printer.print_line(text));
-                stop.store(!self.collect, Ordering::Relaxed);
-            }
+        let jobs = self.jobs.map_or_else(|| Pool::new().threads, usize::from);
+        map_parallel(from..to, jobs, may_start, |seed| {
+            let finished = self.run_seed(script, seed);
+            stop.fetch_or(finished.violation.is_some() && !self.collect, Ordering::Relaxed);
+            let print = |text| bar.suspend(|| printer.print_line(text));
+            results.lock().unwrap_or_else(PoisonError::into_inner).add(self, finished, print);
             bar.inc(1);
-            outcome
         });
         bar.finish_and_clear();
+        let Results { outcomes, statistics, figures, summary, .. } =
+            results.into_inner().unwrap_or_else(PoisonError::into_inner);
         let has_passed = outcomes.iter().all(|outcome| outcome.violation.is_none());
         let mut warnings = Vec::new();
         if let AnyScript::Federation(script) = script {
-            let figures = figures.into_inner().unwrap_or_else(PoisonError::into_inner);
             warnings = federation::warnings(script, &figures);
             printer.print_line(figures);
         }
-        if let Some(summary) = summary.into_inner().unwrap_or_else(PoisonError::into_inner) {
+        if let Some(summary) = summary {
             warnings = summary.warnings();
             if has_passed || self.collect {
                 Printer::STDERR.print_line(summary);
             }
         }
         warnings.retain(|_| has_passed);
-        (outcomes, statistics.into_inner().unwrap_or_else(PoisonError::into_inner), warnings)
+        (outcomes, statistics, warnings)
     }
 
-    fn run_seed(&self, scenario: &Scenario, seed: u64, statistics: &Mutex<Statistics>) -> Run {
-        let mut run = if self.stats.is_some() {
+    fn run_seed(&self, script: &AnyScript, seed: u64) -> Finished {
+        let scenario = match script {
+            AnyScript::Cluster(scenario) => scenario,
+            AnyScript::Federation(script) => {
+                let (outcome, figures) = federation::run_seed(script, seed, self.twice);
+                let violation = federation::describe(&self.script, &outcome);
+                return Finished { outcome, violation, coverage: None, recording: None, figures };
+            }
+        };
+        let (mut run, recording) = if self.stats.is_some() {
             let (run, recording) = crate::report::record(scenario, seed);
-            statistics.lock().unwrap_or_else(PoisonError::into_inner).add(&run.outcome, &recording);
-            run
+            (run, Some(recording))
         } else {
-            scenario.run_explained(seed, |plan| plan, |_| {}, |_| {})
+            (scenario.run_explained(seed, |plan| plan, |_| {}, |_| {}), None)
         };
         if self.twice && run.outcome.violation.is_none() {
             run_again(scenario, &mut run);
         }
-        run
+        let Run { outcome, coverage, .. } = run;
+        let violation = describe(&self.script, &outcome);
+        Finished { outcome, violation, coverage: Some(coverage), recording, figures: Figures::default() }
     }
 
     fn report_statistics(&self, statistics: &Statistics) -> Result<(), String> {

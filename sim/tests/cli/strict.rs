@@ -138,3 +138,21 @@ fn the_summary_counts_what_faults_have_excused() {
         assert!(summary.contains(part), "{summary}");
     }
 }
+
+#[test]
+fn the_output_of_a_check_does_not_depend_on_the_number_of_jobs() {
+    // About half of the seeds fail, and those end much sooner than the others.
+    let lines = "members = 5; time = '5m'; [[fault]]; at = '1s'; do.power-loss.members = 'random 2'; \
+                 [[expect]]; never.membership = { members = [4], status = 'failed' }";
+    let path = file("ordered.toml", &lines.replace("; ", "\n"));
+    for flags in [&[][..], &["--collect"]] {
+        let output = |jobs: &[&str]| {
+            let done = sim(&[&["check", path.to_str().unwrap(), "--seeds", "0..12"], flags, jobs].concat());
+            // The rest of the last line is the speed.
+            (text(&done.stdout).split_once(" seeds in ").unwrap().0.to_owned(), text(&done.stderr))
+        };
+        let alone = output(&["--jobs", "1"]);
+        assert!(alone.0.contains("violation: expectation"), "{alone:?}");
+        assert_eq!([output(&[]), output(&["--jobs", "8"])], [alone.clone(), alone]);
+    }
+}
