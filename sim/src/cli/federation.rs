@@ -1,13 +1,14 @@
 //! `run` and `check` for multi-datacenter scripts.
 
-use std::fs;
+use std::fs::File;
+use std::io::Read as _;
 use std::path::Path;
 
 use super::{Checking, DIFFERENT, Failure, Files, Printer, compare_digests, quoted, warn, write};
 use crate::federation::{self, FederationScript, Figure, Figures};
 use crate::run::Outcome;
 use crate::script::federation::WanFaultKind;
-use crate::script::{Scenario, text_of};
+use crate::script::{SCRIPT_MAX, Scenario, text_of, too_large};
 use crate::util::files::unreadable;
 
 /// A single-cluster or multi-datacenter script.
@@ -25,8 +26,11 @@ impl AnyScript {
                 Scenario::parse(&text).map(|script| AnyScript::Cluster(Box::new(script)))
             }
         };
-        let bytes = fs::read(path).map_err(unreadable(path))?;
-        text_of(&bytes).and_then(parse).map_err(|error| format!("{}: {error}", path.display()))
+        let mut bytes = Vec::new();
+        let file = File::open(path).map_err(unreadable(path))?;
+        let size = file.take(SCRIPT_MAX as u64 + 1).read_to_end(&mut bytes).map_err(unreadable(path))?;
+        let text = if size > SCRIPT_MAX { Err(too_large()) } else { text_of(&bytes) };
+        text.and_then(parse).map_err(|error| format!("{}: {error}", path.display()))
     }
 }
 

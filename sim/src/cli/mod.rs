@@ -32,7 +32,7 @@ use crate::report::Report;
 use crate::run::{Outcome, Run, Summary};
 use crate::script::Scenario;
 use crate::shrink::shrink_scenario;
-use crate::util::files::unwritable;
+use crate::util::files::{quoted, unwritable};
 
 /// Deterministic simulator for Tidings clusters. Runs the real protocol code on thousands of simulated hosts. The same
 /// seed always produces the same result.
@@ -298,13 +298,6 @@ fn compare_digests(outcome: &mut Outcome, again: &Outcome) {
             ),
         });
     }
-}
-
-/// Quotes a path for a shell.
-fn quoted(path: &Path) -> String {
-    let text = path.display().to_string();
-    let plain = |c: char| c.is_alphanumeric() || "/._-+,:@%".contains(c);
-    if text.chars().all(plain) { text } else { format!("'{}'", text.replace('\'', "'\\''")) }
 }
 
 /// The output files of a run.

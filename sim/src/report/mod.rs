@@ -68,7 +68,7 @@ use crate::harness::cluster::Cluster;
 use crate::rider::Rider;
 use crate::run::{Outcome, Run};
 use crate::script::{Scenario, Script};
-use crate::util::files::unwritable;
+use crate::util::files::{quoted, unwritable};
 use crate::watch::Violation;
 
 /// The results of a run, which you can export as an HTML page with charts or as CSV files.
@@ -110,7 +110,7 @@ impl Report {
         let report = Report {
             name: scenario.script.name.clone(),
             seed,
-            command: format!("tidings-sim run {path} --seed {seed}"),
+            command: format!("tidings-sim run {} --seed {seed}", quoted(Path::new(path))),
             violation: outcome.violation.clone(),
             digest: outcome.digest,
             healed_after: outcome.healed_after,

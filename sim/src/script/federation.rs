@@ -7,7 +7,7 @@ use tidings_core::federation::{datacenter_of, wan_name};
 use toml::de::DeTable;
 
 use super::demand::{Checked, demand, often, share};
-use super::read::{normalized, unread};
+use super::read::{normalized, unread, within_limits};
 
 const CLUSTERS_MAX: usize = 32;
 const AGENTS_MAX: usize = 200;
@@ -153,10 +153,11 @@ impl FederationScript {
     /// # Errors
     /// If the script is invalid, returns a message with the line number, the offending TOML key and its allowed values.
     pub fn parse(text: &str) -> Result<FederationScript, String> {
-        let text = &normalized(text);
-        let script: FederationScript = toml::from_str(text).map_err(|error| unread(text, &error))?;
-        script.validate().map_err(|refused| refused.describe(text))?;
-        Ok(script)
+        within_limits(text, |text| {
+            let script: FederationScript = toml::from_str(text).map_err(|error| unread(text, &error))?;
+            script.validate().map_err(|refused| refused.describe(text))?;
+            Ok(script)
+        })
     }
 
     /// Whether a text is a script of this kind, valid or not.

@@ -22,7 +22,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 #[cfg(feature = "cli")]
-pub(crate) use self::read::text_of;
+pub(crate) use self::read::{SCRIPT_MAX, text_of, too_large};
 pub use self::scenario::Scenario;
 pub use self::settings::Settings;
 use crate::faults::{Core, Fault, Group, Pick};

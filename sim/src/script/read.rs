@@ -10,6 +10,11 @@ use super::Script;
 use super::refused::Refused;
 use super::scenario::{KEYS, Scenario, deserialize};
 
+/// Maximum size of a script in bytes. Parsing takes about 70 times as much memory.
+pub(crate) const SCRIPT_MAX: usize = 4 << 20;
+/// Maximum number of characters in a line of an error message, which can quote a line of the script.
+const LINE_MAX: usize = 1500;
+
 impl Script {
     /// Parses and validates a script.
     ///
@@ -26,6 +31,36 @@ impl Script {
             None => Ok(scenario.script),
         }
     }
+}
+
+/// Calls `parse` with the normalized text, and limits the sizes of both the text and the error.
+pub(super) fn within_limits<T>(
+    text: &str,
+    parse: impl FnOnce(&str) -> Result<T, String>,
+) -> Result<T, String> {
+    if text.len() > SCRIPT_MAX {
+        return Err(too_large());
+    }
+    let shorten = |line: &str| match line.char_indices().nth(LINE_MAX) {
+        // The end of a line may have the reason for the error.
+        Some(_) => {
+            let (start, end) = (line.chars().take(LINE_MAX / 10), line.chars().rev().take(LINE_MAX / 2));
+            format!(
+                "{} ... {}",
+                String::from_iter(start),
+                String::from_iter(Vec::from_iter(end).iter().rev())
+            )
+        }
+        None => line.to_owned(),
+    };
+    parse(&normalized(text)).map_err(|error| error.split_inclusive('\n').map(shorten).collect())
+}
+
+pub(crate) fn too_large() -> String {
+    format!(
+        "the script is larger than {} MiB; use `every` and `times`, or `[random]`, to repeat things",
+        SCRIPT_MAX >> 20
+    )
 }
 
 /// Strips the byte-order mark and converts all line endings to `\n`.

@@ -8,7 +8,7 @@ use toml::Spanned;
 use toml::de::{DeTable, Deserializer};
 
 use super::demand::Checked;
-use super::read::{normalized, unread};
+use super::read::{unread, within_limits};
 use super::tuning::Tuning;
 use super::{Script, expect};
 use crate::expect::{Expectation, Monitor, Topic};
@@ -107,7 +107,10 @@ impl Scenario {
     /// # Errors
     /// If the script is invalid, returns a message with the line number, the offending TOML key and its allowed values.
     pub fn parse(text: &str) -> Result<Scenario, String> {
-        let text = &normalized(text);
+        within_limits(text, Self::parse_normalized)
+    }
+
+    fn parse_normalized(text: &str) -> Result<Scenario, String> {
         let (script, Additions { mut expect, profile, timings }) =
             deserialize(text).map_err(|error| unread(text, &error))?;
         for (it, line) in expect.iter_mut().zip(lines_of(text, "expect")) {

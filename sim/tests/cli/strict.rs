@@ -156,3 +156,24 @@ fn the_output_of_a_check_does_not_depend_on_the_number_of_jobs() {
         assert_eq!([output(&[]), output(&["--jobs", "8"])], [alone.clone(), alone]);
     }
 }
+
+#[test]
+fn a_huge_script_or_line_gets_a_short_error() {
+    let line = |bytes| format!("members = 3\ntime = '{}'", "x".repeat(bytes));
+    let (large, long) = (file("huge.toml", &line(5 << 20)), file("long.toml", &line(1 << 20)));
+    for (path, problem) in
+        [(large, "larger than 4 MiB"), ("/dev/zero".into(), "larger than 4 MiB"), (long, "line 2")]
+    {
+        let error = text(&sim(&["run", path.to_str().unwrap()]).stderr);
+        assert!(error.len() < 5000 && error.contains(problem), "{error:.5000}");
+    }
+}
+
+#[test]
+fn the_replay_command_in_a_report_is_quoted() {
+    let path = file("my script.toml", "members = 2\ntime = '1s'");
+    let html = text(&sim(&["run", path.to_str().unwrap(), "--report", "-"]).stdout);
+    assert!(
+        ["'", "&#39;", "&apos;"].iter().any(|quote| html.contains(&format!("my script.toml{quote} --seed")))
+    );
+}
