@@ -17,6 +17,8 @@ use crate::world::World;
 
 /// Maximum number of false failures that an explanation lists.
 const FALSE_FAILURES_LISTED: usize = 5;
+/// An `always` fails if all of its observers are frozen for this long.
+const FROZEN_MAX: Duration = Duration::from_secs(1);
 
 /// The progress of an expectation in one run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,6 +65,8 @@ pub(super) struct Track {
     crashed: BTreeMap<HostId, Time>,
     /// Set once all running observers have reached the state, if others were frozen or down.
     absentees: Option<Absentees>,
+    /// Since when all observers of an `always` have been frozen.
+    frozen_since: Option<Time>,
 }
 
 impl Track {
@@ -79,6 +83,7 @@ impl Track {
             checked: BTreeSet::new(),
             crashed: BTreeMap::new(),
             absentees: None,
+            frozen_since: None,
         }
     }
 
@@ -256,6 +261,12 @@ impl Track {
             }
             return Ok(());
         }
+        if let Some(since) = self.frozen_since {
+            if at.min(self.end()).since(since) >= FROZEN_MAX {
+                return self.fail(world, at, unobserved(false));
+            }
+            self.frozen_since = self.frozen_since.filter(|_| !self.has_observer(world, observers));
+        }
         if at >= self.end() {
             return Ok(());
         }
@@ -268,7 +279,10 @@ impl Track {
             return self.fail(world, at, why);
         }
         if self.expected.always.is_some() && stepped.is_none() && !self.has_observer(world, observers) {
-            return self.fail(world, at, unobserved(false));
+            if !all.clone().any(|host| observers.could_include(world, &self.expected, host)) {
+                return self.fail(world, at, unobserved(false));
+            }
+            self.frozen_since.get_or_insert(at);
         }
         Ok(())
     }

@@ -6,7 +6,8 @@ use tidings_sim::Scenario;
 
 use super::unmet;
 
-/// Each script has the faults that make it fail, and passes without them. `N` is a member other than 0.
+/// Each script has the faults that make it fail, and passes without them. `N` is a member other than 0, and `#` is the
+/// number of members.
 const SCRIPTS: [(&str, &str, &str); 6] = [
     (
         "work = [{ at = '12s', do.event = { members = [0], name = 'x' } }]",
@@ -26,7 +27,7 @@ const SCRIPTS: [(&str, &str, &str); 6] = [
     (
         "registry = {}\nwork = [{ at = '1s', do.registry.register = { members = 'all', service = 'web' } }]",
         "{ at = '5s', do.power-loss = { members = [N] } },",
-        "at = '4s', always.service = { name = 'web', healthy = { min = 5 } }",
+        "at = '4s', always.service = { name = 'web', healthy = # }",
     ),
     (
         "config = { stream_fallback = false }",
@@ -115,7 +116,7 @@ impl Case {
         let text = format!(
             "members = {members}\ntime = '40s'\n{rest}\nfault = [{cause} {fault}]\nexpect = [{{ {expectation} }}]"
         );
-        let text = text.replace('N', &self.victim.to_string());
+        let text = text.replace('N', &self.victim.to_string()).replace('#', &members.to_string());
         assert_eq!(unmet(&text, self.seed).is_some(), should_fail, "seed {}:\n{text}", self.seed);
     }
 }
@@ -199,4 +200,15 @@ fn a_slow_host_works_off_its_queue_after_its_io_was_blocked() {
         ]
         expect = [{ at = '10s', within = '10s', eventually.event = { name = 'second' } }]";
     (0..20).for_each(|seed| assert_eq!(unmet(script, seed), None, "seed {seed}"));
+}
+
+#[test]
+fn always_fails_if_its_observers_stay_frozen() {
+    for (lasts, should_fail) in [("900ms", false), ("1100ms", true), ("1m", true)] {
+        let text = format!(
+            "members = 3\ntime = '9s'\nfault = [{{ at = '1s', for = '{lasts}', do.freeze.members = [0] }}]\n\
+             expect = [{{ for = '5s', seen_by = [0], always.membership = {{ members = [1], status = 'alive' }} }}]"
+        );
+        assert_eq!(unmet(&text, 1).is_some(), should_fail, "{lasts}");
+    }
 }
