@@ -1,6 +1,6 @@
 //! Runs actors on simulated members. An actor is the same type that a driver runs in production.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::{self, Write as _};
 
 use tidings_core::actor::{Actor, ActorOutput, ActorRunner, CallId};
@@ -24,6 +24,8 @@ pub struct ActorRider<A: Actor> {
     calls: VecDeque<(CallId, A::Call)>,
     /// Replies from every run of this host's process, so that a caller keeps its reply after the process ends.
     replies: BTreeMap<CallId, A::CallReply>,
+    /// The actor's commands that await a reply, except for requests.
+    commands: BTreeSet<Token>,
     phase: Phase,
     /// Outputs to return before the runner is polled again.
     queued: VecDeque<RiderOutput>,
@@ -42,18 +44,27 @@ impl<A: Actor> ActorRider<A> {
         let mut runner = ActorRunner::new(actor);
         runner.enable_trace();
         let (calls, queued) = (VecDeque::new(), VecDeque::new());
-        ActorRider { runner, calls, replies: BTreeMap::new(), phase: Phase::Running, queued }
+        ActorRider {
+            runner,
+            calls,
+            replies: BTreeMap::new(),
+            commands: BTreeSet::new(),
+            phase: Phase::Running,
+            queued,
+        }
     }
 }
 
-/// The timeline's step for an input, unless the runner traces the input or the timeline omits it.
-fn input_step(node: &Node, input: &RiderInput<'_>) -> Option<ActorStep> {
+/// The timeline's step for an input, unless the runner traces the input or does not pass it to the actor.
+fn input_step(input: &RiderInput<'_>, own_commands: &mut BTreeSet<Token>) -> Option<ActorStep> {
     Some(match *input {
         RiderInput::Event(Event::Members(event)) => {
-            let others =
-                event.members.iter().map(|it| it.name()).filter(|it| *it != node.members().local_name());
-            let names = Some(others.collect::<Vec<_>>()).filter(|names| !names.is_empty())?.join(", ");
+            let names = Vec::from_iter(event.members.iter().map(|it| it.name())).join(", ");
             ActorStep::Other(shorten(format_args!("{}: {names}", event.kind)))
+        }
+        RiderInput::Event(event) => ActorStep::Other(shorten(format_args!("event: {event:?}"))),
+        RiderInput::Reply { token, result } if own_commands.remove(&token) => {
+            ActorStep::Other(shorten(format_args!("result of a command: {result:?}")))
         }
         RiderInput::Reply { token, result: Ok(Reply::Asked { id }) } => {
             ActorStep::Sent { request: token, id: *id }
@@ -100,7 +111,7 @@ impl<A: Actor> Rider for ActorRider<A> {
         if self.phase != Phase::Running {
             return;
         }
-        self.queued.extend(input_step(node, &input).map(RiderOutput::Step));
+        self.queued.extend(input_step(&input, &mut self.commands).map(RiderOutput::Step));
         let runner = &mut self.runner;
         match input {
             RiderInput::Started { kept } => {
@@ -141,6 +152,7 @@ impl<A: Actor> Rider for ActorRider<A> {
         }
         Some(match self.runner.poll_output()? {
             ActorOutput::Command { token, command } => {
+                self.commands.extend((!matches!(command, Command::Request(_))).then_some(token));
                 self.queued.extend(command_step(token, &command).map(RiderOutput::Step));
                 RiderOutput::Command { token, command }
             }

@@ -1,19 +1,24 @@
 //! Tests an actor with random calls and faults, and explains the first failure.
 
 mod trial;
+mod verdicts;
+mod watchdog;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use tidings_core::Actor;
 
+use self::trial::Trial;
+use self::watchdog::Watchdog;
 use crate::actor::ActorRider;
 use crate::harness::cluster::Cluster;
 use crate::harness::plan::Plan;
-use crate::harness::seeds::{each_seed_parallel, is_replay, replay};
+use crate::harness::seeds::{each_seed_parallel, is_replay, replay_commands};
 use crate::rng::SeededRng;
 use crate::run::Summary;
 use crate::script::Scenario;
@@ -27,8 +32,8 @@ type Check<A> = dyn Fn(&Cluster<ActorRider<A>>) -> Result<(), Violation> + Sync;
 /// faults, and prints what is left.
 ///
 /// Each seed calls random members in bursts, ten times a second on average. The calls continue for 5 seconds after the
-/// faults have ended, so that they notice lost data. The last call then gets 5 seconds to reply. This is the default
-/// script:
+/// faults have ended, so that they notice lost data. The test then waits for the cluster to converge, calls every member
+/// again, and [requires replies](Self::require_replies) within 5 seconds. This is the default script:
 ///
 /// ```toml
 #[doc = include_str!("default.toml")]
@@ -86,17 +91,34 @@ pub struct ActorTest<A: Actor> {
     is_default_scenario: bool,
     interval: Duration,
     report: Option<PathBuf>,
+    requires_replies: bool,
+    requires_determinism: bool,
+    hang_timeout: Duration,
+    watchdog: Watchdog,
 }
 
 /// The results of the seeds so far.
 struct Results<'a> {
     summary: Summary<'a>,
-    /// The failed seeds, with the commands that replay them.
-    failed: BTreeMap<u64, String>,
+    failed: BTreeMap<u64, Violation>,
     unknown: BTreeSet<u64>,
     passed: usize,
     /// The number of passed seeds in which the check had a reply to look at.
     with_outcomes: usize,
+}
+
+impl Results<'_> {
+    fn add<A: Actor>(&mut self, seed: u64, trial: &Trial<A>) {
+        match &trial.result {
+            Ok(()) => {
+                self.summary.add(&trial.coverage);
+                self.passed += 1;
+                self.with_outcomes += usize::from(trial.has_outcomes());
+            }
+            Err(violation) if violation.is_unknown() => _ = self.unknown.insert(seed),
+            Err(violation) => _ = self.failed.insert(seed, violation.clone()),
+        }
+    }
 }
 
 impl<A: Actor<Call: Clone, CallReply: Clone>> ActorTest<A> {
@@ -119,10 +141,15 @@ impl<A: Actor<Call: Clone, CallReply: Clone>> ActorTest<A> {
             is_default_scenario: true,
             interval: Duration::from_millis(100),
             report: None,
+            requires_replies: true,
+            requires_determinism: true,
+            hang_timeout: Duration::from_secs(120),
+            watchdog: Watchdog::default(),
         }
     }
 
-    /// Replaces the default script. The scenario's expectations apply, but the test does not wait for `quiet`.
+    /// Replaces the default script. The scenario's expectations apply, and `quiet` limits the wait for the cluster to
+    /// converge.
     pub fn scenario(self, scenario: Scenario) -> Self {
         ActorTest { scenario, is_default_scenario: false, ..self }
     }
@@ -142,7 +169,37 @@ impl<A: Actor<Call: Clone, CallReply: Clone>> ActorTest<A> {
         ActorTest { report: Some(path.into()), ..self }
     }
 
-    /// Runs one seed, without shrinking.
+    /// Sets whether the service must recover from the faults. Default: `true`.
+    ///
+    /// Once the cluster has converged, each member must reply to at least one new call. If some members stay down, one
+    /// reply from any member is enough, and without a majority none is required. With the default script and a
+    /// [`Model`](crate::history::Model), one of those calls must also have a known outcome. Turn this off for a service
+    /// that rightly gives no replies, or only on some members.
+    pub fn require_replies(self, is_required: bool) -> Self {
+        ActorTest { requires_replies: is_required, ..self }
+    }
+
+    /// Sets whether [`run`](Self::run) repeats its first seed, and fails if the two runs differ. Default: `true`.
+    ///
+    /// The comparison includes the `Debug` output of replies. Without determinism, a failure may not repeat.
+    pub fn require_determinism(self, is_required: bool) -> Self {
+        ActorTest { requires_determinism: is_required, ..self }
+    }
+
+    /// Sets how much real time may pass without any virtual time passing. Default: 2 minutes.
+    ///
+    /// After that time, [`run`](Self::run) prints the seed and **ends the test process,** because it cannot stop a thread
+    /// that hangs. If you replay a single seed, it only prints, so that you can use a debugger.
+    ///
+    /// # Panics
+    /// If the timeout is less than a second.
+    #[track_caller]
+    pub fn hang_timeout(self, timeout: Duration) -> Self {
+        assert!(timeout >= Duration::from_secs(1), "the timeout for a hang must be at least 1 s");
+        ActorTest { hang_timeout: timeout, ..self }
+    }
+
+    /// Runs one seed once, without shrinking.
     ///
     /// # Errors
     /// Returns the first violation, which may be that the result is [unknown](Violation::is_unknown).
@@ -154,32 +211,35 @@ impl<A: Actor<Call: Clone, CallReply: Clone>> ActorTest<A> {
     /// [unknown](Violation::is_unknown) are listed, and count neither as passed nor as failed.
     ///
     /// # Panics
-    /// If a seed fails. Also if the test proves too little: most results are unknown, no call has a known outcome, or a
+    /// If a seed fails or is not deterministic. Also if the test proves too little: most results are unknown, no call has a known outcome, or a
     /// part of your own script tests nothing.
     #[track_caller]
     pub fn run(&self, seeds: Range<u64>) {
         let (summary, failed, unknown) = (Summary::new(&self.scenario), BTreeMap::new(), BTreeSet::new());
         let results = Mutex::new(Results { summary, failed, unknown, passed: 0, with_outcomes: 0 });
-        let lock = || results.lock().unwrap_or_else(PoisonError::into_inner);
-        each_seed_parallel(seeds, |seed| {
-            if lock().failed.range(..seed).next().is_some() {
-                return;
-            }
-            let (trial, mut results) = (self.run_seed(seed), lock());
-            match &trial.result {
-                Ok(()) => {
-                    results.summary.add(&trial.coverage);
-                    results.passed += 1;
-                    results.with_outcomes += usize::from(trial.has_outcomes());
+        let (lock, replay) = (|| results.lock().unwrap_or_else(PoisonError::into_inner), replay_commands());
+        let failure = self.watchdog.during(self.hang_timeout, &replay, || {
+            let first = AtomicU64::new(u64::MAX);
+            each_seed_parallel(seeds, |seed| {
+                first.fetch_min(seed, Ordering::Relaxed);
+                if lock().failed.range(..seed).next().is_none() {
+                    let trial = self.run_seed(seed);
+                    lock().add(seed, &trial);
                 }
-                Err(violation) if violation.is_unknown() => _ = results.unknown.insert(seed),
-                Err(_) => _ = results.failed.insert(seed, replay(seed)),
+            });
+            let (failed, first) = (lock().failed.pop_first(), first.into_inner());
+            match failed {
+                Some((seed, violation)) => Some(self.explain(seed, &violation, &replay(seed))),
+                None if self.requires_determinism && first != u64::MAX => {
+                    self.find_difference(first, &replay(first))
+                }
+                None => None,
             }
         });
-        let Results { summary, failed, unknown, passed, with_outcomes } = &*lock();
-        if let Some((seed, command)) = failed.first_key_value() {
-            panic!("{}", self.explain(*seed, command));
+        if let Some(text) = failure {
+            panic!("{text}");
         }
+        let Results { summary, unknown, passed, with_outcomes, .. } = &*lock();
         eprintln!("seeds passed: {passed}");
         if !unknown.is_empty() {
             let problem = format!(

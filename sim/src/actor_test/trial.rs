@@ -1,24 +1,32 @@
 //! Runs one seed of an [`ActorTest`], and shrinks it if it fails.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use tidings_core::actor::CallId;
 use tidings_core::{Actor, Time};
 
-use super::ActorTest;
+use super::{ActorTest, verdicts};
 use crate::actor::ActorRider;
 use crate::harness::cluster::Cluster;
 use crate::net::HostId;
 use crate::report::{Recorder, Report};
 use crate::rng::{Purpose, SeededRng};
-use crate::run::{Coverage, broke_down, end_fault_phase, finish_expectations};
+use crate::run::{Coverage, await_members, broke_down, end_fault_phase, finish_expectations};
 use crate::script::{Scenario, Script};
 use crate::shrink::{Target, drop_chunks, shrink_among};
 use crate::timeline::FAILURE_ENTRIES;
-use crate::watch::Violation;
+use crate::watch::{Observation, Violation};
+use crate::world::World;
 
 /// How long calls continue after the faults, and how long the last call has for its reply.
 const TAIL: Duration = Duration::from_secs(5);
+/// Calls to each member after the cluster has converged. There are several, because some kinds may need no reply.
+const LATE_CALLS: usize = 8;
+/// In a large cluster, that many calls go only to the first members.
+const LATE_MEMBERS_MAX: usize = 16;
 /// The chance that a call closely follows the previous one, so that the two race.
 const BURST: f64 = 0.5;
 /// The RNG stream of the calls, which no task of a script uses.
@@ -28,7 +36,8 @@ const RUNS_MAX: u32 = 2000;
 
 #[derive(Clone)]
 struct PlannedCall<C> {
-    at: Time,
+    /// `None` for a call that is made once the cluster has converged.
+    at: Option<Time>,
     host: HostId,
     call: C,
 }
@@ -44,7 +53,7 @@ impl<A: Actor> Trial<A> {
     pub(super) fn has_outcomes(&self) -> bool {
         let timeline = self.cluster.world.timeline.as_ref();
         timeline.is_some_and(|it| {
-            it.last_history_check().map_or(it.reply_count() > 0, |check| check.has_outcomes)
+            it.last_history_check().map_or(it.reply_count() > 0, |check| check.last_known.is_some())
         })
     }
 }
@@ -67,14 +76,20 @@ impl<A: Actor<Call: Clone, CallReply: Clone>> ActorTest<A> {
             };
             at += rng.between(Duration::ZERO, longest);
             if at > script.time + TAIL {
-                return calls;
+                break;
             }
             calls.push(PlannedCall {
-                at: Time::ZERO + at,
+                at: Some(Time::ZERO + at),
                 host: rng.index(script.members),
                 call: (self.make_call)(&mut rng, number),
             });
         }
+        for host in (0..LATE_CALLS).flat_map(|_| 0..script.members.min(LATE_MEMBERS_MAX)) {
+            let number = calls.len() as u64 + 1;
+            let mut rng = SeededRng::of(seed, Purpose::Work, STREAM).part(number);
+            calls.push(PlannedCall { at: None, host, call: (self.make_call)(&mut rng, number) });
+        }
+        calls
     }
 
     fn trial(
@@ -87,42 +102,89 @@ impl<A: Actor<Call: Clone, CallReply: Clone>> ActorTest<A> {
         let mut cluster = scenario.start(seed, &*self.prepare);
         cluster.record_history();
         recorder.into_iter().for_each(|recorder| recorder.attach(&mut cluster));
+        let clock = self.watchdog.watch(seed);
+        // The cluster outlives the run, so it must not keep the clock alive.
+        let shared = Arc::downgrade(&clock);
+        cluster.watch_from_now(move |world: &World<_>, _: HostId, observed: &Observation<'_>| {
+            if let Observation::Input(_) = observed {
+                shared.upgrade()?.store(world.now().as_nanos(), Ordering::Relaxed);
+            }
+            None
+        });
         let end = Time::ZERO + scenario.script.time;
-        let (during, after) = calls.split_at(calls.partition_point(|call| call.at <= end));
+        let (timed, late) = calls.split_at(calls.partition_point(|call| call.at.is_some()));
+        let (during, after) = timed.split_at(timed.partition_point(|call| call.at <= Some(end)));
         let result = catch_unwind(AssertUnwindSafe(|| {
-            make_calls(&mut cluster, during)?;
+            self.make_calls(&mut cluster, during)?;
             cluster.try_run(end.since(cluster.now()))?;
-            end_fault_phase(&mut cluster, &scenario.script);
-            make_calls(&mut cluster, after)?;
+            let core = end_fault_phase(&mut cluster, &scenario.script);
+            self.make_calls(&mut cluster, after)?;
+            await_members(&mut cluster, &scenario.script, core.clone())?;
+            let late = self.make_calls(&mut cluster, late)?;
             cluster.try_run(TAIL)?;
             finish_expectations(&mut cluster)?;
-            (self.check)(&cluster)
+            let result = (self.check)(&cluster);
+            // The hosts outside a script's core keep their faults.
+            if self.requires_replies
+                && core.is_none()
+                && result.as_ref().err().is_none_or(Violation::is_unknown)
+            {
+                verdicts::recovery(&cluster, &late, self.is_default_scenario)?;
+            }
+            result
         }));
         let result = result.unwrap_or_else(|panicked| Err(broke_down(cluster.now(), panicked.as_ref())));
         Trial { coverage: Coverage::of(&cluster, &scenario.script, Default::default()), cluster, result }
     }
 
-    /// Shrinks a failed seed, writes the report, and returns the test's failure message.
-    pub(super) fn explain(&self, seed: u64, command: &str) -> String {
+    /// Returns the host and the ID of each call.
+    fn make_calls(
+        &self,
+        cluster: &mut Cluster<ActorRider<A>>,
+        calls: &[PlannedCall<A::Call>],
+    ) -> Result<Vec<(HostId, CallId)>, Violation> {
+        let make = |PlannedCall { at, host, call }: &PlannedCall<A::Call>| {
+            cluster.try_run(at.map_or(self.interval, |at| at.since(cluster.now())))?;
+            Ok((*host, cluster.call(*host, call.clone())))
+        };
+        calls.iter().map(make).collect()
+    }
+
+    /// Runs a seed twice, and returns the test's failure message if the runs differ.
+    pub(super) fn find_difference(&self, seed: u64, command: &str) -> Option<String> {
+        let difference =
+            verdicts::difference(seed, [&self.run_seed(seed).cluster, &self.run_seed(seed).cluster])?;
+        Some(format!("{difference}\nto reproduce: {command}"))
+    }
+
+    /// Shrinks a failed seed, writes the report, and returns the test's failure message. `first` is the seed's violation.
+    pub(super) fn explain(&self, seed: u64, first: &Violation, command: &str) -> String {
         let unstable = || {
+            let why = self.find_difference(seed, command).unwrap_or_else(|| {
+                format!("The actor or the test is not deterministic.\nto reproduce: {command}")
+            });
             format!(
-                "seed {seed} failed, but passed when it was repeated, so the actor or the test is not deterministic"
+                "seed {seed} failed: {first}\n\nThe failure did not repeat exactly, so it was not shrunk. {why}"
             )
         };
-        let Trial { result: Err(first), coverage, .. } = self.run_seed(seed) else { return unstable() };
+        let Trial { result, coverage, .. } = self.run_seed(seed);
+        if !result.is_err_and(|again| again.at == first.at && verdicts::is_same_failure(&again, first)) {
+            return unstable();
+        }
         let expanded = self.scenario.expand(seed);
         let mut script = expanded.script.clone();
         let mut calls = self.plan_calls(&script, seed);
         let target = Target::of(&expanded, &coverage, |it| self.trial(it, seed, &calls, None).coverage);
         let (all_calls, all_faults) = (calls.len(), script.fault.len());
-        self.shrink(seed, (&target, &first), &mut script, &mut calls);
+        self.shrink(seed, (&target, first), &mut script, &mut calls);
         let (scenario, recorder) = (target.with(&script), Recorder::new());
         let Trial { cluster, result: Err(found), .. } = self.trial(&scenario, seed, &calls, Some(&recorder))
         else {
             return unstable();
         };
         let mut text = format!(
-            "seed {seed} failed: {found}\n\nshrunk to {} of {all_calls} calls, and {} of {all_faults} faults:\n{}\n{}\nto reproduce: {command}",
+            "seed {seed} failed: {first}\n\nshrunk to {} of {all_calls} calls, and {} of {all_faults} faults:\n{}\n\
+             the shrunk test fails with: {found}\n\n{}\nto reproduce: {command}",
             calls.len(),
             script.fault.len(),
             scenario.to_text(),
@@ -158,10 +220,10 @@ impl<A: Actor<Call: Clone, CallReply: Clone>> ActorTest<A> {
             let Trial { result, coverage, .. } = self.trial(&candidate, seed, calls, None);
             let rerun = |it: &Scenario| self.trial(it, seed, calls, None).coverage;
             result.err().filter(|found| {
-                found.invariant == first.invariant && target.matches(&candidate, &coverage, rerun)
+                verdicts::is_same_failure(found, first) && target.matches(&candidate, &coverage, rerun)
             })
         };
-        let earlier = calls.partition_point(|call| call.at <= first.at);
+        let earlier = calls.partition_point(|call| call.at.is_some_and(|at| at <= first.at));
         if fails(script, &calls[..earlier]).is_some() {
             calls.truncate(earlier);
         }
@@ -181,15 +243,4 @@ impl<A: Actor<Call: Clone, CallReply: Clone>> ActorTest<A> {
             }
         }
     }
-}
-
-fn make_calls<A: Actor<Call: Clone>>(
-    cluster: &mut Cluster<ActorRider<A>>,
-    calls: &[PlannedCall<A::Call>],
-) -> Result<(), Violation> {
-    for PlannedCall { at, host, call } in calls {
-        cluster.try_run(at.since(cluster.now()))?;
-        cluster.call(*host, call.clone());
-    }
-    Ok(())
 }

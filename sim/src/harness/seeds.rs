@@ -216,6 +216,12 @@ pub(crate) fn is_replay() -> bool {
     std::env::var_os(SEED).is_some()
 }
 
+/// Returns a function that gives the command to rerun one seed of the current test, on any thread.
+pub(crate) fn replay_commands() -> impl Fn(u64) -> String + Sync {
+    let command = test_command();
+    move |seed| format!("{SEED}={seed} {command}")
+}
+
 /// The command that reruns the current test, whose cluster has this seed.
 pub(crate) fn replay(seed: u64) -> String {
     let present = PRESENT.with_borrow(Clone::clone).filter(|(present, _)| *present == seed);

@@ -225,11 +225,13 @@ impl<C: Debug + PartialEq, R: Debug> History<C, R> {
         let check = |operations: &Vec<_>| Some(violation(operations, search(operations, &initial).err()?));
         let found = by_key.values().filter_map(check).min_by_key(|it| (it.is_unknown(), it.at));
         if let Some(cluster) = &self.cluster {
-            let has_outcomes =
-                self.iter().any(|(_, reply)| reply.map(M::outcome) == Some(CallOutcome::Known));
+            let is_known = |it: &&Operation<C, R>| {
+                it.reply.as_ref().is_some_and(|(_, reply)| M::outcome(reply) == CallOutcome::Known)
+            };
+            let last_known = self.operations.iter().rfind(is_known).map(|it| it.id);
             let violation = found.as_ref().filter(|it| !it.is_unknown()).map(|it| it.at);
             *cluster.lock().unwrap_or_else(PoisonError::into_inner) =
-                Some(HistoryCheck { violation, has_outcomes });
+                Some(HistoryCheck { violation, last_known });
         }
         found.map_or(Ok(()), Err)
     }

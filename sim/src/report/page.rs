@@ -27,21 +27,27 @@ pub(super) fn page(report: &Report) -> String {
     );
     header(report, &mut html);
     verdict(report, &mut html);
-    tiles(report, &mut html);
-    html.push_str("<div class=\"cards\">\n");
-    let violation = report.violation.as_ref().map(|violation| recording.at(violation.at));
-    html.push_str(&strip_chart::figure(recording, violation));
-    html.push_str(&services::figure(recording, violation));
     let events = recording.timeline.until(report.violation.as_ref().map_or(Time::MAX, |it| it.at));
+    // What led to a failure comes before the statistics.
     if let Some(found) = &report.violation {
         let (entries, about) = match &recording.timeline.packets[..] {
             [] => (&events.entries[..], "The last calls, requests and writes of the actors."),
             packets => (packets, "The last packets that the members involved sent to or about each other."),
         };
         let headline = format!("{}: {}", found.invariant, found.what.lines().next().unwrap_or_default());
+        html.push_str("<div class=\"cards first\">\n");
         html.push_str(&sequence::figure(entries, &headline, about));
+        timeline(&events, &mut html);
+        html.push_str("</div>\n");
     }
-    timeline(&events, &mut html);
+    tiles(report, &mut html);
+    html.push_str("<div class=\"cards\">\n");
+    let violation = report.violation.as_ref().map(|violation| recording.at(violation.at));
+    html.push_str(&strip_chart::figure(recording, violation));
+    html.push_str(&services::figure(recording, violation));
+    if report.violation.is_none() {
+        timeline(&events, &mut html);
+    }
     for chart in [
         recording.convergence(),
         recording.detection(),
@@ -115,7 +121,7 @@ fn tiles(report: &Report, html: &mut String) {
     let copies = &recording.copies;
     let false_ones = recording.false_positives();
     let tiles = [
-        ("members", number(recording.members as f64), format!("{} crashed", crashes.len())),
+        ("members", number(recording.members as f64), format!("crashes: {}", crashes.len())),
         ("events handled", number(report.events as f64), number_rate(report)),
         ("first detection", first, "median".into()),
         ("known to all", full, "median".into()),
@@ -151,7 +157,7 @@ fn timeline(timeline: &Timeline, html: &mut String) {
         return;
     }
     html.push_str(
-        "<section class=\"card wide\"><h2>Actor timeline</h2><p>Calls, requests, writes, replies and log lines, with \
+        "<section class=\"card wide\"><h2>Actor timeline</h2><p>Everything that the actors received and did, with \
          the latest at the bottom. A request has the same number on its sender and on its receiver.",
     );
     if timeline.omitted > 0 {
@@ -161,7 +167,9 @@ fn timeline(timeline: &Timeline, html: &mut String) {
         "</p><div class=\"timeline\" tabindex=\"0\"><table><thead><tr><th scope=\"col\">time</th>\
          <th scope=\"col\">member</th><th scope=\"col\">event</th></tr></thead><tbody>\n",
     );
-    for entry in &timeline.entries {
+    let mut entries = Vec::from_iter(timeline.idle_timers.iter().chain(&timeline.entries));
+    entries.sort_by_key(|entry| entry.at);
+    for entry in entries {
         let class = match entry.kind {
             Kind::Normal | Kind::Timer => "",
             Kind::Log => " class=\"logged\"",

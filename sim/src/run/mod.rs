@@ -14,7 +14,7 @@ use serde::Serialize;
 use tidings_core::Time;
 
 use self::recovery::{Recovery, run_phases};
-pub(crate) use self::recovery::{end_fault_phase, finish_expectations};
+pub(crate) use self::recovery::{await_members, end_fault_phase, finish_expectations};
 pub(crate) use self::summary::{Coverage, Summary};
 #[cfg(feature = "testing")]
 use crate::check::Checks;

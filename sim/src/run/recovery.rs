@@ -61,9 +61,24 @@ pub(crate) fn end_fault_phase<R: Rider>(cluster: &mut Cluster<R>, script: &Scrip
     core
 }
 
+/// Waits until the running hosts agree on the members, after [`end_fault_phase`], which has returned `core`.
+pub(crate) fn await_members<R: Rider>(
+    cluster: &mut Cluster<R>,
+    script: &Script,
+    core: Option<Vec<HostId>>,
+) -> Result<(), Violation> {
+    let (start, mut healed) = (cluster.now(), Healed { core, has_catalog: false, ..Healed::of(script) });
+    match healed.converge(cluster, script) {
+        // Riders that keep changing their members' tags never let them agree, which is not the protocol's fault.
+        Err(_) if cluster.violations().is_empty() && cluster.riders.intervened_at > Some(start + GRACE) => {
+            Ok(())
+        }
+        result => result.map(drop),
+    }
+}
+
 fn recover<R: Rider>(cluster: &mut Cluster<R>, script: &Script) -> Result<Recovery, Violation> {
-    let apart = !script.converged && script.seeds > 1;
-    let mut healed = Healed { core: None, tainted: script.has_lies(), apart, agreed: None };
+    let mut healed = Healed::of(script);
     let (start, fault_over) = (cluster.now(), last_fault_over(script));
     // If the script has a core, it can converge only once it is healed, so there is no point in polling earlier.
     let watched = fault_over.filter(|_| script.core.is_none()).unwrap_or(script.time);
@@ -120,11 +135,18 @@ struct Healed {
     tainted: bool,
     /// Whether the hosts joined through several seed hosts that do not know about each other.
     apart: bool,
+    /// Whether the hosts must also agree on the catalog, if they have one.
+    has_catalog: bool,
     /// When the hosts first agreed after the last fault.
     agreed: Option<Time>,
 }
 
 impl Healed {
+    fn of(script: &Script) -> Healed {
+        let apart = !script.converged && script.seeds > 1;
+        Healed { core: None, tainted: script.has_lies(), apart, has_catalog: true, agreed: None }
+    }
+
     /// The hosts that must converge and are running.
     fn living<R: Rider>(&self, cluster: &Cluster<R>) -> Vec<HostId> {
         let mut living = cluster.living();
@@ -205,7 +227,7 @@ impl Healed {
         self.agreement_on_members(cluster)?;
         let living = self.living(cluster);
         let has_registry = living.iter().any(|host| cluster.host(*host).config().registry.enabled);
-        if has_registry { cluster.registry_agreement_among(&living) } else { Ok(()) }
+        if has_registry && self.has_catalog { cluster.registry_agreement_among(&living) } else { Ok(()) }
     }
 
     fn agreement_on_members<R: Rider>(&self, cluster: &Cluster<R>) -> Result<(), Disagreement> {

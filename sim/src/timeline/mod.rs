@@ -15,7 +15,7 @@ use crate::net::HostId;
 ///
 /// Each line shows the virtual time, the member and one event. The log covers calls to an actor and their replies,
 /// requests between members, storage writes, node commands and [log lines](tidings_core::actor::Context::log). It also
-/// shows membership changes, and when processes and faults start and end. A timer appears only if it led to one of
+/// shows the node's events and replies, and when processes and faults start and end. A timer appears only if it led to one of
 /// these events. Requests are numbered, so that you can match the sender's lines with the receiver's.
 ///
 /// ```text
@@ -36,6 +36,8 @@ pub struct Timeline {
     pub(crate) entries: Vec<Entry>,
     /// Number of earlier events that are not included.
     pub(crate) omitted: u64,
+    /// The timers that led to no other event. Only the HTML report has room for them.
+    pub(crate) idle_timers: Vec<Entry>,
     /// For the HTML report: the last packets before a violation, and how members saw the services over time.
     pub(crate) packets: Vec<Entry>,
     pub(crate) services: ServiceViews,
@@ -105,7 +107,14 @@ impl Timeline {
         let last = || before.iter().rev().take_while(|entry| entry.at == violation);
         let is_reply = |entry: &Entry| matches!(entry.link, Some(Link::Reply(id)) if last().any(|it| it.link == Some(Link::Call(id))));
         let end = before.len() + after.iter().rposition(is_reply).map_or(0, |index| index + 1);
-        Timeline { entries: self.entries[..end].to_vec(), omitted: self.omitted, ..Timeline::default() }
+        let last = self.entries[..end].last().map_or(violation, |entry| entry.at.max(violation));
+        let idle_timers = self.idle_timers.iter().filter(|timer| timer.at <= last).cloned().collect();
+        Timeline {
+            entries: self.entries[..end].to_vec(),
+            omitted: self.omitted,
+            idle_timers,
+            ..Timeline::default()
+        }
     }
 
     /// Removes the events of all hosts that are not in `hosts`. The start and end of every fault are kept.

@@ -60,7 +60,7 @@ pub enum ActorStep {
     /// The sender of a request that the actor received is gone.
     Withdrawn(RequestId),
     Persisted(Result<(), String>),
-    /// A command or a change of membership, already described.
+    /// A command, or an event or a reply from the node, already described.
     Other(String),
 }
 
@@ -79,8 +79,8 @@ struct Request {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct HistoryCheck {
     pub(crate) violation: Option<Time>,
-    /// Whether any call had a known outcome.
-    pub(crate) has_outcomes: bool,
+    /// The last call with a known outcome.
+    pub(crate) last_known: Option<CallId>,
 }
 
 /// Identifies a request at its sender.
@@ -90,6 +90,7 @@ type Sender = (HostId, Token);
 pub(crate) struct TimelineRecorder {
     seed: u64,
     entries: VecDeque<Entry>,
+    idle_timers: VecDeque<Entry>,
     omitted: u64,
     /// Number of calls, and of requests, so far.
     calls: u64,
@@ -115,9 +116,11 @@ impl TimelineRecorder {
     }
 
     pub(crate) fn timeline(&self) -> Timeline {
-        let idle_timers = self.entries.iter().rev().take_while(|entry| entry.kind == Kind::Timer).count();
-        let entries = self.entries.iter().take(self.entries.len() - idle_timers).cloned().collect();
-        Timeline { entries, omitted: self.omitted, ..Timeline::default() }
+        let mut entries = Vec::from(self.entries.clone());
+        let last = entries
+            .split_off(entries.iter().rposition(|entry| entry.kind != Kind::Timer).map_or(0, |at| at + 1));
+        let idle_timers = self.idle_timers.iter().cloned().chain(last).collect();
+        Timeline { entries, omitted: self.omitted, idle_timers, ..Timeline::default() }
     }
 
     /// The end of the timeline, for the report of a failed test.
@@ -338,7 +341,10 @@ impl TimelineRecorder {
         let is_idle_timer =
             |last: &Entry| last.kind == Kind::Timer && (last.at, &last.member) != (entry.at, &entry.member);
         while self.entries.back().is_some_and(is_idle_timer) {
-            self.entries.pop_back();
+            if self.idle_timers.len() == ENTRIES_MAX {
+                self.idle_timers.pop_front();
+            }
+            self.idle_timers.extend(self.entries.pop_back());
         }
         if self.entries.len() == ENTRIES_MAX {
             self.entries.pop_front();

@@ -158,7 +158,11 @@ fn only_timers_with_an_effect_are_shown() {
     cluster.call(0, Call::Tick);
     cluster.run(secs(5));
     let command = "n0  command: SetProperty { key: \"load\", value: None }";
-    assert_eq!(lines(&cluster), ["n0  call 1: Tick", "n0  timer 2 expires", command]);
+    let (synced, result) = (["n1  event: Synced", "n0  event: Synced"], "n0  result of a command: Ok(Done)");
+    assert_eq!(
+        lines(&cluster),
+        ["n0  call 1: Tick", synced[0], synced[1], "n0  timer 2 expires", command, result]
+    );
 }
 
 #[test]

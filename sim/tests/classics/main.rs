@@ -10,6 +10,7 @@ mod log;
 mod paxos;
 mod register;
 mod service;
+mod verdicts;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
