@@ -39,8 +39,8 @@ fn threads_make_no_difference() {
 }
 
 /// The same constants in every build, debug or optimised, on every machine. A change of what nodes
-/// decide, or of what the simulator draws, changes them on purpose: then the new ones stand in the
-/// failure.
+/// decide, or of what the simulator draws, changes them on purpose: the failure then has the new ones,
+/// and the diff of `transcripts/` shows what has changed.
 #[test]
 fn every_build_gives_the_recorded_digests() {
     let digests: Vec<String> = (1..=3).map(|seed| story(seed, true).to_string()).collect();

@@ -3,6 +3,7 @@
 mod statistics;
 mod strict;
 mod traces;
+mod transcripts;
 
 use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
