@@ -37,7 +37,8 @@ impl Queues {
     fn check<R: Rider>(&mut self, world: &World<R>) -> Option<Violation> {
         for host in world.hosts().iter().filter(|it| it.node().is_some() && !it.is_hampered()) {
             exercised!(world, L25);
-            if host.busy_until >= world.now() {
+            // A host whose pause has just ended may be in the middle of its queue.
+            if host.busy_until >= world.now() || host.was_hampered_since(world.now()) {
                 self.due = Some(world.now() + DELAY);
             } else if host.backlog() > 0 {
                 return Some(Violation {
