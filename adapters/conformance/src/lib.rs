@@ -5,8 +5,13 @@
 mod checks {
     pub(crate) mod application;
     pub(crate) mod datagrams;
+    pub(crate) mod large_states;
+    pub(crate) mod persistence;
+    pub(crate) mod silent_peers;
     pub(crate) mod streams;
+    pub(crate) mod timers;
 }
+mod files;
 mod member;
 mod peer;
 
@@ -14,7 +19,7 @@ use std::error::Error;
 use std::fmt;
 use std::sync::Arc;
 
-use crate::checks::{application, datagrams, streams};
+use crate::checks::{application, datagrams, large_states, persistence, silent_peers, streams, timers};
 pub use crate::member::Application;
 use crate::member::{Driver, Outcome};
 
@@ -22,38 +27,42 @@ use crate::member::{Driver, Outcome};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Check {
-    /// Single, large and many datagrams are answered from the advertised address.
+    /// Single, large and many datagrams are answered from the advertised address, even after a failed send.
     Datagrams,
-    /// Commands reach the node, and its replies and events reach the application.
+    /// Commands reach the node, and its replies and events reach the application once and in order.
     Events,
-    /// The node is woken at its deadline, and its time passes at the real speed.
+    /// The node is woken at its deadline, whether it is idle or busy, and its time passes at the real speed.
     Timers,
     /// Each start has a new random seed.
     Seeds,
-    /// Concurrent connections are accepted, answered and closed.
+    /// Concurrent connections are accepted, answered and closed, and reset ones are reported.
     IncomingStreams,
-    /// The node can open connections, notices when they close, and joins another member.
+    /// The node can open connections, notices when they close or fail, and joins another member.
     Joins,
     /// A closed port is reported as such.
     RefusedStreams,
     /// A peer that sends or reads slowly loses no data, and delays no other peer.
     SlowStreams,
-    /// A join resolves `localhost`.
+    /// A join resolves `localhost`, and fails for an invalid name.
     HostNames,
     /// Events, queries and responses pass between two members.
     Queries,
-    /// The snapshot and the registrations survive a restart.
+    /// The snapshot and the registrations survive restarts, files are replaced atomically, and failed writes are reported.
     Persistence,
     /// Another member sees a leave, and not a failure.
     Leave,
+    /// Members exchange states of several megabytes, in both directions.
+    LargeStates,
+    /// A peer that never accepts, sends or reads delays no other peer, and is disconnected in the end.
+    SilentPeers,
 }
 
 type Procedure = fn(&Driver) -> Outcome;
 
-const PROCEDURES: [(Check, Procedure); 12] = [
-    (Check::Datagrams, datagrams::pings),
+const PROCEDURES: [(Check, Procedure); 14] = [
+    (Check::Datagrams, datagrams::check),
     (Check::Events, application::events),
-    (Check::Timers, application::timers),
+    (Check::Timers, timers::check),
     (Check::Seeds, application::seeds),
     (Check::IncomingStreams, streams::incoming),
     (Check::Joins, streams::joins),
@@ -61,8 +70,10 @@ const PROCEDURES: [(Check, Procedure); 12] = [
     (Check::SlowStreams, streams::slow),
     (Check::HostNames, streams::host_names),
     (Check::Queries, application::queries),
-    (Check::Persistence, application::persistence),
+    (Check::Persistence, persistence::check),
     (Check::Leave, application::leave),
+    (Check::LargeStates, large_states::check),
+    (Check::SilentPeers, silent_peers::check),
 ];
 
 impl Check {

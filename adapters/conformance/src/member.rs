@@ -1,8 +1,8 @@
 //! A member that runs on the driver under test, as the driver and the checks each see it.
 
 use std::error::Error;
-use std::net::SocketAddr;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::net::{SocketAddr, UdpSocket};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -10,14 +10,14 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use tempfile::TempDir;
 use tidings_core::{Command, CommandError, Config, Event, MemberEventKind, Output, Reply, Token};
 
-use crate::peer::{Peer, free_addr};
+use crate::files::DataDir;
+use crate::peer::{Peer, is_free, reserve_addr};
 
 /// How long anything may take. Only a failure waits this long.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(15);
-const NEVER: Duration = Duration::from_secs(1 << 20);
+pub(crate) const NEVER: Duration = Duration::from_secs(1 << 20);
 
 pub(crate) type Outcome<T = ()> = Result<T, Box<dyn Error>>;
 type Run = dyn Fn(&Application) -> Outcome + Send + Sync;
@@ -26,7 +26,7 @@ type Run = dyn Fn(&Application) -> Outcome + Send + Sync;
 #[derive(Debug)]
 pub struct Application {
     config: Config,
-    dir: Arc<TempDir>,
+    dir: Arc<DataDir>,
     commands: Mutex<Receiver<(Token, Command)>>,
     outputs: Sender<Output>,
     is_running: Arc<AtomicBool>,
@@ -83,28 +83,47 @@ impl Driver {
         self.error.get().cloned()
     }
 
+    /// Runs independent scenarios at the same time, because they mostly wait. Returns the error of the first one in the list.
+    pub(crate) fn concurrently(&self, scenarios: &[fn(&Driver) -> Outcome]) -> Outcome {
+        thread::scope(|scope| {
+            let spawn =
+                |run: fn(&Driver) -> Outcome| scope.spawn(move || run(self).map_err(|it| it.to_string()));
+            let threads = Vec::from_iter(scenarios.iter().copied().map(spawn));
+            threads
+                .into_iter()
+                .try_for_each(|it| Ok(it.join().unwrap_or_else(|panic| resume_unwind(panic))?))
+        })
+    }
+
     pub(crate) fn start(&self, name: &str) -> Outcome<Member> {
         self.start_with(name, |_| {})
     }
 
     pub(crate) fn start_with(&self, name: &str, edit: impl FnOnce(&mut Config)) -> Outcome<Member> {
-        let mut config = Config::local(name, free_addr()?);
+        let (addr, udp) = reserve_addr()?;
+        let mut config = Config::local(name, addr);
         // The node's own timeouts and repairs would hide the driver's mistakes.
         (config.probe.interval, config.stream.timeout, config.push_pull.interval) =
             (NEVER, 8 * TIMEOUT, None);
         config.packet.compression = false;
         config.leave.propagate_delay = Duration::from_millis(100);
         edit(&mut config);
-        self.launch(config, Arc::new(tempfile::tempdir()?))
+        self.launch(config, Arc::new(DataDir::new()?), udp)
     }
 
     pub(crate) fn restart(&self, mut member: Member) -> Outcome<Member> {
         member.stop()?;
         let mut config = member.config.clone();
         // Some systems keep a closed port busy for a while.
-        config.advertise = free_addr()?;
+        let udp = if is_free(config.advertise) {
+            member.peer.socket()?
+        } else {
+            let (addr, udp) = reserve_addr()?;
+            config.advertise = addr;
+            udp
+        };
         config.registry.generation += 1;
-        self.launch(config, member.dir.clone())
+        self.launch(config, member.dir.clone(), udp)
     }
 
     /// Two members that know each other.
@@ -117,9 +136,9 @@ impl Driver {
         Ok((a, b))
     }
 
-    fn launch(&self, config: Config, dir: Arc<TempDir>) -> Outcome<Member> {
+    fn launch(&self, config: Config, dir: Arc<DataDir>, udp: UdpSocket) -> Outcome<Member> {
         let ((commands, their_commands), (their_outputs, outputs)) = (channel(), channel());
-        let (is_running, peer) = (Arc::new(AtomicBool::new(true)), Peer::new(&config)?);
+        let (is_running, peer) = (Arc::new(AtomicBool::new(true)), Peer::new(&config, udp)?);
         let app = Application {
             config: config.clone(),
             dir: dir.clone(),
@@ -158,7 +177,7 @@ impl Driver {
 pub(crate) struct Member {
     pub(crate) peer: Peer,
     config: Config,
-    dir: Arc<TempDir>,
+    pub(crate) dir: Arc<DataDir>,
     commands: Sender<(Token, Command)>,
     outputs: Receiver<Output>,
     unread: Vec<Output>,
@@ -178,6 +197,10 @@ impl Member {
         let _ = self.commands.send((Token(self.next_token), command));
         self.peer.wake();
         Token(self.next_token)
+    }
+
+    pub(crate) fn submit_all(&mut self, commands: impl IntoIterator<Item = Command>) -> Vec<Token> {
+        commands.into_iter().map(|command| self.submit(command)).collect()
     }
 
     pub(crate) fn reply(&mut self, expected: Token) -> Option<Result<Reply, CommandError>> {
@@ -258,6 +281,21 @@ pub(crate) fn wait<T>(mut poll: impl FnMut() -> Option<T>) -> Option<T> {
             result => return result,
         }
     }
+}
+
+/// Repeats a measurement until it succeeds, at least three times and for at least [`TIMEOUT`].
+///
+/// A busy machine spoils some measurements, but a driver's mistake spoils all of them.
+pub(crate) fn retry(mut measure: impl FnMut() -> Outcome<bool>, otherwise: &str) -> Outcome {
+    let (start, mut attempts) = (Instant::now(), 0);
+    while attempts < 3 || start.elapsed() < TIMEOUT {
+        if measure()? {
+            return Ok(());
+        }
+        attempts += 1;
+        thread::sleep(Duration::from_millis(5));
+    }
+    Err(otherwise.into())
 }
 
 pub(crate) fn ensure(holds: bool, otherwise: &str) -> Outcome {

@@ -3,32 +3,44 @@
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher as _, RandomState};
-use std::io::{self, Read as _};
+use std::io::{self, Read as _, Write as _};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::ops::Range;
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 
-use tidings_core::Config;
+use socket2::SockRef;
 use tidings_core::wire::Keyring;
-use tidings_core::wire::frame::{Frame, FrameDecoder, Side};
-use tidings_core::wire::message::{Message, Ping, Source};
+use tidings_core::wire::frame::{Frame, FrameDecoder, Side, StreamMessage};
+use tidings_core::wire::message::{Alive, Message, Ping, Source};
 use tidings_core::wire::packet::Opener;
+use tidings_core::{Config, Versions};
 
-use crate::member::{Outcome, TIMEOUT};
+use crate::member::{Outcome, TIMEOUT, wait};
 
 /// These are below the ephemeral ports, so no outgoing connection takes one before the driver has bound it.
 const PORTS: Range<u16> = 30_000..32_768;
 
-/// An address that is free for both UDP and TCP.
-pub(crate) fn free_addr() -> Outcome<SocketAddr> {
+/// Returns a free address for a member, and the socket for its peer.
+///
+/// The peer gets an even port and the member the next one. The bound socket therefore keeps other checks, even those in
+/// other processes, from choosing the member's port before the driver has bound it.
+pub(crate) fn reserve_addr() -> Outcome<(SocketAddr, UdpSocket)> {
     // Each process starts at another port.
     static NEXT: LazyLock<AtomicU16> = LazyLock::new(|| (RandomState::new().hash_one(0) as u16 / 2).into());
-    let port = || PORTS.start + NEXT.fetch_add(1, Ordering::Relaxed) % (PORTS.end - PORTS.start);
-    let mut addrs = PORTS.map(|_| SocketAddr::from((Ipv4Addr::LOCALHOST, port())));
-    let free = addrs.find(|addr| TcpListener::bind(addr).and(UdpSocket::bind(addr)).is_ok());
+    let pairs = (PORTS.end - PORTS.start) / 2;
+    let free = (0..pairs).find_map(|_| {
+        let port = PORTS.start + 2 * (NEXT.fetch_add(1, Ordering::Relaxed) % pairs);
+        let [peer, member] = [port, port + 1].map(|port| SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
+        let udp = UdpSocket::bind(peer).ok()?;
+        (TcpListener::bind(peer).is_ok() && is_free(member)).then_some((member, udp))
+    });
     Ok(free.ok_or(format!("the checks cannot run, because no port in {PORTS:?} is free"))?)
+}
+
+pub(crate) fn is_free(addr: SocketAddr) -> bool {
+    TcpListener::bind(addr).and(UdpSocket::bind(addr)).is_ok()
 }
 
 /// A peer of one member. Its own TCP port is closed.
@@ -40,11 +52,18 @@ pub(crate) struct Peer {
 }
 
 impl Peer {
-    pub(crate) fn new(member: &Config) -> Outcome<Peer> {
-        let addr = free_addr()?;
-        let udp = UdpSocket::bind(addr)?;
+    pub(crate) fn new(member: &Config, udp: UdpSocket) -> Outcome<Peer> {
+        let addr = udp.local_addr()?;
         udp.set_read_timeout(Some(Duration::from_millis(20)))?;
         Ok(Peer { addr, udp, member: member.clone(), last_seq: Cell::new(0) })
+    }
+
+    pub(crate) fn socket(&self) -> io::Result<UdpSocket> {
+        self.udp.try_clone()
+    }
+
+    pub(crate) fn try_clone(&self) -> Outcome<Peer> {
+        Peer::new(&self.member, self.socket()?)
     }
 
     pub(crate) fn send(&self, datagram: &[u8]) -> io::Result<()> {
@@ -84,15 +103,40 @@ impl Peer {
         None
     }
 
-    fn receive_ack(&self) -> Option<(u32, SocketAddr)> {
+    /// Waits a moment for an ack, and returns its sequence number and source.
+    pub(crate) fn receive_ack(&self) -> Option<(u32, SocketAddr)> {
+        self.receive(|message| if let Message::Ack(ack) = message { Some(ack.seq) } else { None })
+    }
+
+    /// Waits a moment for a datagram, and selects one of its messages.
+    pub(crate) fn receive<T>(&self, select: impl Fn(Message<'_>) -> Option<T>) -> Option<(T, SocketAddr)> {
         let (mut buffer, mut found) = ([0; 2048], None);
         let (len, from) = self.udp.recv_from(&mut buffer).ok()?;
         Opener::new().open(&buffer[..len], &self.member, &Keyring::default(), |message| {
-            if let Ok(Message::Ack(ack)) = message.and_then(Message::decode) {
-                found = Some((ack.seq, from));
+            if let Some(selected) = message.and_then(Message::decode).ok().and_then(&select) {
+                found = Some((selected, from));
             }
         });
         found
+    }
+
+    /// The message that announces a member at this peer's address.
+    pub(crate) fn alive(&self, node: &str) -> Vec<u8> {
+        let (mut bytes, versions) = (Vec::new(), Some(Versions::ours(5)));
+        Alive { node, addr: self.addr.ip(), port: self.addr.port(), meta: &[], incarnation: 1, versions }
+            .encode(&mut bytes);
+        bytes
+    }
+
+    /// Pings over a connection, and returns whether the ack came.
+    pub(crate) fn ping_over(&self, mut stream: &TcpStream) -> bool {
+        let (seq, ping) = self.ping();
+        stream.write_all(&ping).is_ok() && self.reads_ack(stream, seq)
+    }
+
+    pub(crate) fn reads_ack(&self, stream: &TcpStream, seq: u32) -> bool {
+        self.read_frame(stream, Side::Dialled)
+            .is_some_and(|frame| matches!(frame.message(), Ok(StreamMessage::Ack(ack)) if ack.seq == seq))
     }
 
     pub(crate) fn connect(&self) -> Outcome<TcpStream> {
@@ -111,6 +155,29 @@ impl Peer {
             }
         }
     }
+}
+
+/// A listener for the connections that a member opens.
+pub(crate) fn listen() -> io::Result<TcpListener> {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+    listener.set_nonblocking(true)?;
+    Ok(listener)
+}
+
+pub(crate) fn accept(listener: &TcpListener) -> Option<TcpStream> {
+    wait(|| listener.accept().ok()).and_then(|(stream, _)| prepare(stream).ok())
+}
+
+/// Ends a connection with a reset, as a crashed peer or a firewall does.
+pub(crate) fn reset(stream: TcpStream) {
+    // This fails only if the connection has already ended.
+    let _ = SockRef::from(&stream).set_linger(Some(Duration::ZERO));
+}
+
+/// Discards what arrives, and returns whether the other side ends the connection.
+pub(crate) fn ends(mut stream: &TcpStream) -> bool {
+    let error = io::copy(&mut stream, &mut io::sink()).err().map(|it| it.kind());
+    !matches!(error, Some(io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut))
 }
 
 /// Makes a connection blocking, with timeouts.

@@ -1,12 +1,20 @@
 //! Each deliberate bug fails the right check, with a message that names the mistake.
 
+mod bugs;
 mod driver;
+mod files;
+mod streams;
 
+use std::sync::Mutex;
 use std::thread;
 
 use tidings_conformance::{Check, Failure, run};
 
-use crate::driver::{Bug, drive};
+use crate::bugs::{Bug, CASES};
+use crate::driver::drive;
+
+/// Most cases wait for a timeout, but each needs sockets and memory.
+const THREADS: usize = 24;
 
 #[test]
 fn the_driver_passes_without_a_bug() -> Result<(), Failure> {
@@ -15,43 +23,36 @@ fn the_driver_passes_without_a_bug() -> Result<(), Failure> {
 
 #[test]
 fn each_bug_is_named() {
-    let cases = [
-        (Bug::IgnoresDatagrams, Check::Datagrams, "Input::Datagram"),
-        (Bug::SendsFromAnotherPort, Check::Datagrams, "another port"),
-        (Bug::SmallBuffer, Check::Datagrams, "65,535"),
-        (Bug::DropsEvents, Check::Events, "Output::Event"),
-        (Bug::NoTimeouts, Check::Timers, "Input::Timeout"),
-        (Bug::FastClock, Check::Timers, "early"),
-        (Bug::ConstantSeed, Check::Seeds, "same seed"),
-        (Bug::ReusesStreamIds, Check::IncomingStreams, "new StreamId"),
-        (Bug::NeverCloses, Check::IncomingStreams, "StreamAction::Close"),
-        (Bug::OmitsConnected, Check::Joins, "StreamEvent::Connected"),
-        (Bug::OmitsClosed, Check::Joins, "StreamEvent::Closed"),
-        (Bug::IgnoresConnectErrors, Check::RefusedStreams, "each failed Connect"),
-        (Bug::OmitsRefused, Check::RefusedStreams, "ConnectionRefused"),
-        (Bug::ReadsOnce, Check::SlowStreams, "Keep reading"),
-        (Bug::BlocksOnWrites, Check::SlowStreams, "block on a write"),
-        (Bug::ClosesBeforeFlush, Check::SlowStreams, "cut short"),
-        (Bug::IgnoresResolve, Check::HostNames, "Input::Resolved"),
-        (Bug::DropsQueries, Check::Queries, "query was not delivered"),
-        (Bug::OmitsPersisted, Check::Persistence, "Input::Persisted"),
-        (Bug::OverwritesRegistrations, Check::Persistence, "lost a registration"),
-        (Bug::IgnoresSnapshot, Check::Persistence, "Restored::read"),
-        (Bug::SkipsLeave, Check::Leave, "saw no leave"),
-    ];
-    assert!(Check::all().all(|check| cases.iter().any(|case| case.1 == check)), "a check has no bug to find");
-    // Most of them wait for a timeout.
+    assert!(Check::all().all(|check| CASES.iter().any(|case| case.1 == check)), "a check has no bug to find");
+    // The last cases take longest.
+    let (queue, missed) =
+        (Mutex::new(CASES.iter().rev().filter(|case| is_testable(case.0))), Mutex::new(Vec::new()));
+    let next = || queue.lock().unwrap().next();
     thread::scope(|scope| {
-        for (bug, check, text) in cases {
-            scope.spawn(move || {
-                let result = run(Check::all(), move |app| drive(app, bug));
-                assert!(
-                    result.as_ref().is_err_and(|it| it.check == check && it.to_string().contains(text)),
-                    "{bug:?}: {result:?}"
-                );
+        for _ in 0..THREADS {
+            scope.spawn(|| {
+                while let Some(&(bug, check, text)) = next() {
+                    let result = run(Check::all(), move |app| drive(app, bug));
+                    if !result.as_ref().is_err_and(|it| it.check == check && it.to_string().contains(text)) {
+                        missed.lock().unwrap().push(format!("{bug:?}: {result:?}"));
+                    }
+                }
             });
         }
     });
+    let missed = missed.into_inner().unwrap();
+    assert!(missed.is_empty(), "{}", missed.join("\n"));
+}
+
+/// Some scenarios depend on how the system treats sockets and open files.
+fn is_testable(bug: Bug) -> bool {
+    match bug {
+        Bug::MediumBuffer | Bug::BlocksOnConnect | Bug::KeepsLateConnections => cfg!(target_os = "linux"),
+        Bug::ReplacesInPlace | Bug::HidesWriteErrors | Bug::OmitsFailedWrites | Bug::StopsOnDiskError => {
+            cfg!(unix)
+        }
+        _ => true,
+    }
 }
 
 #[test]
