@@ -162,6 +162,7 @@ impl Driver {
             commands,
             outputs,
             unread: Vec::new(),
+            timeout: TIMEOUT,
             next_token: 1 << 32,
             is_running,
             thread,
@@ -181,6 +182,8 @@ pub(crate) struct Member {
     commands: Sender<(Token, Command)>,
     outputs: Receiver<Output>,
     unread: Vec<Output>,
+    /// How long a reply or an event may take.
+    pub(crate) timeout: Duration,
     next_token: u64,
     is_running: Arc<AtomicBool>,
     thread: JoinHandle<()>,
@@ -189,6 +192,10 @@ pub(crate) struct Member {
 impl Member {
     pub(crate) const fn addr(&self) -> SocketAddr {
         self.config.advertise
+    }
+
+    pub(crate) const fn config(&self) -> &Config {
+        &self.config
     }
 
     pub(crate) fn submit(&mut self, command: Command) -> Token {
@@ -234,7 +241,7 @@ impl Member {
 
     /// Waits for an output, and keeps the others for later calls.
     fn take_output<T>(&mut self, select: impl Fn(&Output) -> Option<T>) -> Option<T> {
-        let (deadline, mut at) = (Instant::now() + TIMEOUT, 0);
+        let (deadline, mut at) = (Instant::now() + self.timeout, 0);
         loop {
             if at == self.unread.len() {
                 self.unread

@@ -1,13 +1,12 @@
 //! Speaks the wire protocol on plain sockets, so that a check controls every byte and its timing.
 
-use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, Read as _, Write as _};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::ops::Range;
 use std::sync::LazyLock;
-use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::atomic::{AtomicU16, AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use socket2::SockRef;
@@ -21,6 +20,9 @@ use crate::member::{Outcome, TIMEOUT, wait};
 
 /// These are below the ephemeral ports, so no outgoing connection takes one before the driver has bound it.
 const PORTS: Range<u16> = 30_000..32_768;
+
+/// All peers share the sequence numbers, because a socket may still hold acks from before a restart.
+static NEXT_SEQ: AtomicU32 = AtomicU32::new(1);
 
 /// Returns a free address for a member, and the socket for its peer.
 ///
@@ -48,22 +50,18 @@ pub(crate) struct Peer {
     pub(crate) addr: SocketAddr,
     udp: UdpSocket,
     member: Config,
-    last_seq: Cell<u32>,
+    first_seq: u32,
 }
 
 impl Peer {
     pub(crate) fn new(member: &Config, udp: UdpSocket) -> Outcome<Peer> {
         let addr = udp.local_addr()?;
         udp.set_read_timeout(Some(Duration::from_millis(20)))?;
-        Ok(Peer { addr, udp, member: member.clone(), last_seq: Cell::new(0) })
+        Ok(Peer { addr, udp, member: member.clone(), first_seq: NEXT_SEQ.load(Ordering::SeqCst) })
     }
 
     pub(crate) fn socket(&self) -> io::Result<UdpSocket> {
         self.udp.try_clone()
-    }
-
-    pub(crate) fn try_clone(&self) -> Outcome<Peer> {
-        Peer::new(&self.member, self.socket()?)
     }
 
     pub(crate) fn send(&self, datagram: &[u8]) -> io::Result<()> {
@@ -77,15 +75,14 @@ impl Peer {
 
     /// A new ping's sequence number and bytes, which are the same for UDP and TCP.
     pub(crate) fn ping(&self) -> (u32, Vec<u8>) {
-        let (seq, mut bytes) = (self.last_seq.get() + 1, Vec::new());
-        self.last_seq.set(seq);
+        let (seq, mut bytes) = (NEXT_SEQ.fetch_add(1, Ordering::SeqCst), Vec::new());
         Ping { seq, node: &self.member.name, source: Source::default() }.encode(&mut bytes);
         (seq, bytes)
     }
 
-    /// Pings, and waits a moment for the ack of any ping.
+    /// Pings, and waits a moment for the ack of any of this peer's pings.
     pub(crate) fn responds(&self) -> bool {
-        self.send(&self.ping().1).is_ok() && self.receive_ack().is_some()
+        self.send(&self.ping().1).is_ok() && self.receive_ack().is_some_and(|(seq, _)| seq >= self.first_seq)
     }
 
     /// Sends pings at once, and waits for all of their acks. Returns the source of the last ack.

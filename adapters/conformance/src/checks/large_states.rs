@@ -4,6 +4,7 @@ use std::io::Write as _;
 use std::iter;
 use std::net::TcpStream;
 use std::sync::LazyLock;
+use std::time::Duration;
 
 use tidings_core::wire::frame::{Frame, Side, StreamMessage, encode_push_pull};
 use tidings_core::wire::serf_message::PushPull;
@@ -17,6 +18,8 @@ use crate::peer::{Peer, accept, listen};
 const LARGE_EVENTS: usize = 12;
 static PAYLOAD: LazyLock<Vec<u8>> = LazyLock::new(|| (0..250_000).flat_map(u32::to_le_bytes).collect());
 const PROPERTIES: usize = 60;
+/// On a busy machine, a driver that passes each 16 kB between threads takes about 15 s for a transfer.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(60);
 
 const READ_ALL: &str = "Read until the socket would block, pass each piece as StreamEvent::Data, and leave size limits to the node";
 
@@ -80,6 +83,7 @@ fn events(driver: &Driver) -> Outcome {
     a.reply(token);
 
     let mut b = driver.start_with("b", allow_large_events)?;
+    (a.timeout, b.timeout) = (TRANSFER_TIMEOUT, TRANSFER_TIMEOUT);
     let advice = format!("The response has 12 MB. {READ_ALL}");
     b.command(Command::Join { addresses: vec![a.addr().to_string()], replay: true }, &advice)?;
     for _ in 0..LARGE_EVENTS {
@@ -93,6 +97,7 @@ fn events(driver: &Driver) -> Outcome {
 fn properties(driver: &Driver) -> Outcome {
     let start = |name| driver.start_with(name, |config| config.registry.enabled = true);
     let (mut a, mut b) = (start("a")?, start("b")?);
+    b.timeout = TRANSFER_TIMEOUT;
     let properties =
         Vec::from_iter((0..PROPERTIES).map(|n| (n.to_string(), format!("{n:>10}").repeat(10_000))));
     for (key, value) in properties.clone() {

@@ -103,7 +103,7 @@ fn punctual_when_busy(driver: &Driver) -> Outcome {
         "Pass Input::Timeout when it is due and handle the outputs, even if the sockets are never idle";
     // The node runs its due timers on any input, but a driver may keep an empty datagram to itself.
     for datagram in [Vec::new(), member.peer.ping().1] {
-        let (peer, is_done) = (member.peer.try_clone()?, AtomicBool::new(false));
+        let (peer, is_done) = (Peer::new(member.config(), member.peer.socket()?)?, AtomicBool::new(false));
         thread::scope(|scope| {
             scope.spawn(|| send_steadily(peer, &datagram, &is_done));
             let result = punctual(&mut member, "steady traffic kept delaying timers", advice);
