@@ -17,8 +17,8 @@ pub(crate) const NAMES: [&str; FAMILIES.len() * FAMILY_SIZE] = {
     let (mut names, mut rest, mut line) =
         ([""; FAMILIES.len() * FAMILY_SIZE], include_str!("check/invariants.md"), 0);
     while !rest.is_empty() {
-        // The table's header has two lines, and each row starts with "| NAME |".
-        if line >= 2 {
+        // The title and the table's header take four lines, and each row starts with "| NAME |".
+        if line >= 4 {
             let row = rest.split_at(2).1;
             let name = row.split_at(find(row, b'|') - 1).0;
             assert!(names[position(name)].is_empty(), "two invariants have the same ID");

@@ -15,6 +15,8 @@
 //!
 #![doc = include_str!("invariants.md")]
 //!
+//! # Exemptions
+//!
 //! A forged or corrupted packet exempts the members it names from the invariants that assume genuine messages
 //! (`check/tainted.rs`). The checkers do not parse logs. They observe inputs, outputs, the node's own trace, and
 //! immutable views, which are cheap to store.
