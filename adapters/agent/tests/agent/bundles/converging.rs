@@ -39,13 +39,15 @@ fn repeating_setup_keeps_what_was_set_at_run_time_until_a_file_changes() {
 fn a_run_that_ended_before_its_reload_is_completed() {
     needs!(MANY_IPS);
     let pair = Pair::start();
-    // The socket is out of reach, so the first run waits for the agent until it is killed.
-    pair.desk.script("tidings init -replace-tokens c; mv s/data/rpc.sock s/data/moved").succeeds();
+    pair.desk.script("tidings init -replace-tokens c").succeeds();
+    // The agent is paused, so the first run waits for it until it is killed.
+    pair.agents[0].signal("STOP");
     let first = pair.desk.0.shell("exec tidings setup -dir=s server").spawn();
     first.wait_for("Installed generation 2", 1);
     first.stop("KILL");
+    pair.agents[0].signal("CONT");
     pair.operate("keys -list").fails_with(1);
-    let second = pair.desk.script("mv s/data/moved s/data/rpc.sock; tidings setup -dir=s server").succeeds();
+    let second = pair.desk.script("tidings setup -dir=s server").succeeds();
     second.stdout_has("Already installed").stdout_has("Reloaded the agent");
     pair.operate("keys -list").succeeds();
 }
