@@ -87,7 +87,7 @@ const SIM: Rules = Rules {
         "machine",
         "net",
         "build decode",
-        "digest marks rng span streams util",
+        "digest invariant marks rng span streams util",
     ],
     exceptions: &[
         ("faults/plan.rs", "harness::action_log::ScriptClock", RECORDING),

@@ -211,8 +211,8 @@ impl<A: Actor<Call: Clone, CallReply: Clone>> ActorTest<A> {
     /// [unknown](Violation::is_unknown) are listed, and count neither as passed nor as failed.
     ///
     /// # Panics
-    /// If a seed fails or is not deterministic. Also if the test proves too little: most results are unknown, no call has a known outcome, or a
-    /// part of your own script tests nothing.
+    /// If a seed fails or is not deterministic. Also if the test proves too little: most results are unknown, no call
+    /// has a known outcome, or a part of your own script tests nothing.
     #[track_caller]
     pub fn run(&self, seeds: Range<u64>) {
         let (summary, failed, unknown) = (Summary::new(&self.scenario), BTreeMap::new(), BTreeSet::new());

@@ -4,6 +4,7 @@
 //! short it is. The monitor schedules no events, so a run has the same digest with and without it.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use tidings_core::registry::command::RegistryCommand;
 use tidings_core::{Command, Event, Input, Member, MemberEventKind, Output, Time};
@@ -16,7 +17,6 @@ use crate::net::HostId;
 use crate::report::alarm::AlarmClassifier;
 use crate::report::names::Names;
 use crate::rider::Rider;
-use crate::script::Script;
 use crate::watch::{Observation, Violation};
 use crate::world::World;
 
@@ -35,12 +35,16 @@ pub(crate) struct Monitor {
 }
 
 impl Monitor {
-    /// `topics` has the services and events in the script's tasks.
-    pub(crate) fn new(expected: &[Expectation], script: &Script, topics: BTreeSet<Topic>) -> Self {
+    /// `members` and `time` are the script's. `topics` has the services and events in the script's tasks.
+    pub(crate) fn new(
+        expected: &[Expectation],
+        (members, time): (usize, Duration),
+        topics: BTreeSet<Topic>,
+    ) -> Self {
         let has_limit = expected.iter().any(|it| it.false_failures_max.is_some());
         Monitor {
             tracks: expected.iter().map(Track::new).collect(),
-            observers: Observers::new(script.members, Time::ZERO + script.time),
+            observers: Observers::new(members, Time::ZERO + time),
             topics,
             instant: Time::ZERO,
             stepped: Vec::new(),

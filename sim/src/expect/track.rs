@@ -10,7 +10,7 @@ use super::describe::{Cause, Events, Explanation, Reason};
 use super::observe::{Observers, Seen};
 use super::{Condition, Expectation, Hosts, INVARIANT, InstanceStatus, MemberStatus, Topic};
 use crate::net::HostId;
-use crate::report::Alarm;
+use crate::report::alarm::Alarm;
 use crate::rider::Rider;
 use crate::watch::Violation;
 use crate::world::World;

@@ -157,7 +157,11 @@ impl Scenario {
             Task::Registry(RegistryTask::Register { service, .. }) => Some(Topic::Service(service.clone())),
             _ => None,
         });
-        let monitor = Rc::new(RefCell::new(Monitor::new(&self.expect, &self.script, topics.collect())));
+        let monitor = Rc::new(RefCell::new(Monitor::new(
+            &self.expect,
+            (self.script.members, self.script.time),
+            topics.collect(),
+        )));
         cluster.monitor = Some(monitor.clone());
         cluster.watch_from_now(move |world: &World<R>, host: HostId, observed: &Observation<'_>| {
             world.violations().is_empty().then(|| monitor.borrow_mut().see(world, host, observed).err())?
