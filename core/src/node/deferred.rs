@@ -81,10 +81,10 @@ impl Deferred {
     }
 
     /// Another living member has this node's name.
-    pub(crate) fn on_name_taken(&mut self, cx: &mut Context) {
+    pub(crate) fn on_name_taken(&mut self, cx: &mut Context, name: &str) {
         self.0.retain(|waiting| match waiting {
             DeferredReply::Join { token, reply: Reply::Joined { contacted, .. } } => {
-                let (name, contacted) = (cx.config.name.clone(), *contacted);
+                let (name, contacted) = (name.into(), *contacted);
                 reply(cx, *token, Err(CommandError::NameTaken { name, contacted }));
                 false
             }

@@ -80,7 +80,7 @@ impl Node {
                 registry.iter_mut().for_each(|it| it.on_refuted(cx, &cluster.members, &cluster.transport))
             }
             Notice::OwnNameClaimed => {
-                deferred.on_name_taken(cx);
+                deferred.on_name_taken(cx, &cluster.members.local.name);
                 cluster.members.on_rival_alive();
                 serf.on_own_name_claimed(cx, cluster, swim);
             }

@@ -1,6 +1,6 @@
 //! One name at two addresses: a host that is back elsewhere, or two hosts with one name.
 
-use tidings_core::{Command, Event, MemberEventKind, Refusal, Status};
+use tidings_core::{Command, CommandError, Config, Event, MemberEventKind, Refusal, Status};
 use tidings_sim::{Cluster, HostId, Start, address};
 
 use crate::protocol::registry::{cluster as with_registry, register, web};
@@ -175,4 +175,15 @@ fn a_member_that_advertises_this_nodes_address_is_named() {
         _ => None,
     });
     assert_eq!(refused, Some(Refusal::SharedAddress { node: "twin".into(), addr: address(0) }));
+}
+
+#[test]
+fn a_rejected_join_reports_the_joining_members_name() {
+    let mut cluster = Cluster::lan(3).start();
+    let double = cluster.add(Config::lan("n2", address(7)));
+    cluster.start(double, Start::Fresh);
+    let token = cluster.join(double, &[0]);
+    cluster.run(secs(30));
+    let reply = cluster.reply(double, token);
+    assert!(matches!(reply, Some(Err(CommandError::NameTaken { name, .. })) if name == "n2"), "{reply:?}");
 }
