@@ -5,7 +5,7 @@ use std::future::{poll_fn, ready};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex};
-use std::time::Instant;
+use std::time::{Instant, SystemTime};
 
 use tokio::sync::{Notify, mpsc};
 
@@ -50,7 +50,7 @@ impl Network {
     #[must_use]
     pub fn host(&self, ip: impl Into<IpAddr>) -> Host {
         let tokio = Tokio::current().expect("an in-memory host must be created within a tokio runtime");
-        Host { network: self.clone(), tokio, ip: ip.into() }
+        Host { network: self.clone(), tokio, ip: ip.into(), origin: (SystemTime::now(), Instant::now()) }
     }
 }
 
@@ -61,6 +61,8 @@ pub struct Host {
     network: Network,
     tokio: Tokio,
     ip: IpAddr,
+    /// The system's two clocks at the same moment.
+    origin: (SystemTime, Instant),
 }
 
 impl Runtime for Host {
@@ -71,6 +73,13 @@ impl Runtime for Host {
 
     fn now(&self) -> Instant {
         self.tokio.now()
+    }
+
+    /// Runs ahead of the system's clock by the time that a paused tokio clock has skipped. Otherwise, a restarted member would
+    /// restore a property whose TTL is over.
+    fn wall_clock(&self) -> SystemTime {
+        let ((wall, real), now) = (self.origin, self.now());
+        wall + now.saturating_duration_since(real) - real.saturating_duration_since(now)
     }
 
     fn bind(&self, addr: SocketAddr) -> Result<Bound<Self>, SpawnError> {

@@ -242,3 +242,24 @@ async fn a_pipe_holds_its_writer_back_and_closes_each_direction_separately() {
     a.read_to_string(&mut reply).await.unwrap();
     assert_eq!(reply, "reply");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_property_expires_while_its_owner_is_down() {
+    for (downtime, is_kept) in [(10, true), (100, false)] {
+        let (network, dir) = (Network::new(), tempfile::tempdir().unwrap());
+        let start = || {
+            let mut options = Options::default();
+            options.data_dir = Some(dir.path().into());
+            let (member, _, task) = node(config(1), options, network.host([10, 0, 0, 1])).unwrap();
+            tokio::spawn(task);
+            member
+        };
+        let member = start();
+        member.set_property_with_ttl("lease", "mine", secs(60)).await.unwrap();
+        member.shutdown().await.unwrap();
+        sleep(secs(downtime)).await;
+        let member = start();
+        sleep(secs(1)).await;
+        assert_eq!(member.property("n1", "lease").is_some(), is_kept, "after {downtime} s");
+    }
+}
