@@ -1,6 +1,7 @@
 //! The check of the files that a node keeps across restarts.
 
 use std::fs;
+use std::io::{self, Write as _};
 use std::time::Duration;
 
 use tidings_core::registry::command::{RegistryCommand, RegistryError};
@@ -17,6 +18,15 @@ const LOAD_LOG: &str = "Append Persist::Registry to a file unless `replace` is s
 const LOAD_SNAPSHOT: &str = "Write Persist::Append, Events and Replace to one file, and pass all of it through Restored::read \
                              to Node::restore";
 const REPLACE: &str = "To replace a file, create or truncate a temporary file, write it, and rename it. Then append to the new file";
+
+const NO_SNAPSHOT: &str =
+    "the data directory has no single file with the bytes of Persist::Append and Events";
+const NO_LOG: &str = "the data directory has no single file with the bytes of Persist::Registry";
+
+/// Tells the user of a step that could not run. Unlike `eprintln!`, this also shows in a test that passes.
+fn skip(step: &str, reason: &str) -> Outcome {
+    Ok(writeln!(io::stderr(), "Persistence: did not check {step}, because {reason}")?)
+}
 
 pub(crate) fn check(driver: &Driver) -> Outcome {
     // One at a time, because the node allows only 10 s for a write, and the disk may be busy.
@@ -138,7 +148,9 @@ fn is_snapshot(bytes: &[u8]) -> bool {
 }
 
 fn flushed_leave(mut member: Member) -> Outcome {
-    let Some(path) = member.dir.find_one(is_snapshot) else { return Ok(()) };
+    let Some(path) = member.dir.find_one(is_snapshot) else {
+        return skip("whether a leave reaches the disk", NO_SNAPSHOT);
+    };
     member.command(Command::Leave, FORWARD)?;
     let has_left = || fs::read(&path).ok().filter(|bytes| Restored::read(bytes, true, usize::MAX).left);
     Ok(wait(has_left).map(drop).ok_or(
@@ -184,6 +196,8 @@ fn shrinking_log(driver: &Driver) -> Outcome {
             !old.is_in_place(),
             &format!("the log was overwritten in place, so a crash can destroy it. {REPLACE}"),
         )?;
+    } else {
+        skip("how the log is replaced", NO_LOG)?;
     }
     let mut member = driver.restart(member)?;
     for (ids, expected) in [(&small[..], true), (&large[..], false)] {
@@ -202,7 +216,9 @@ fn shrinking_log(driver: &Driver) -> Outcome {
 fn shrinking_snapshot(driver: &Driver) -> Outcome {
     let (mut member, clocks) = start_with_clocks(driver)?;
     member.stop()?;
-    let Some(path) = member.dir.find_one(is_snapshot) else { return Ok(()) };
+    let Some(path) = member.dir.find_one(is_snapshot) else {
+        return skip("how the snapshot is replaced", NO_SNAPSHOT);
+    };
     let history = "event-clock: 0\n".repeat(20_000);
     fs::write(&path, [history.as_bytes(), &fs::read(&path)?].concat())?;
     let old = OldFile::new(path)?;
@@ -249,7 +265,13 @@ fn failing_writes(driver: &Driver) -> Outcome {
         send_event(&mut member, "deploy").map_err(failed)?;
         receive_event(&mut member, "deploy", report).map(drop)
     };
-    dir.while_unavailable::<Outcome>(outage)?.transpose()?;
+    match dir.while_unavailable::<Outcome>(outage)?.transpose()? {
+        None => skip("failing writes", "the data directory could not be moved away")?,
+        Some(()) if !is_readable => {
+            skip("whether a write is confirmed too early, or although it failed", NO_LOG)?
+        }
+        Some(()) => {}
+    }
 
     let advice = "Pass Input::Persisted for a failed write too, and try each later write again";
     retry(
