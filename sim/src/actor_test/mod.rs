@@ -1,5 +1,6 @@
 //! Tests an actor with random calls and faults, and explains the first failure.
 
+mod panics;
 mod trial;
 mod verdicts;
 mod watchdog;
@@ -175,6 +176,9 @@ impl<A: Actor<Call: Clone, CallReply: Clone>> ActorTest<A> {
     /// reply from any member is enough, and without a majority none is required. With the default script and a
     /// [`Model`](crate::history::Model), one of those calls must also have a known outcome. Turn this off for a service
     /// that rightly gives no replies, or only on some members.
+    ///
+    /// In a larger cluster, only the first 16 members get these calls. A script with a `core` requires no replies, because its
+    /// other members keep their faults.
     pub fn require_replies(self, is_required: bool) -> Self {
         ActorTest { requires_replies: is_required, ..self }
     }

@@ -1,6 +1,5 @@
 //! Runs one seed of an [`ActorTest`], and shrinks it if it fails.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -8,7 +7,7 @@ use std::time::Duration;
 use tidings_core::actor::CallId;
 use tidings_core::{Actor, Time};
 
-use super::{ActorTest, verdicts};
+use super::{ActorTest, panics, verdicts};
 use crate::actor::ActorRider;
 use crate::harness::cluster::Cluster;
 use crate::net::HostId;
@@ -47,6 +46,8 @@ pub(super) struct Trial<A: Actor> {
     cluster: Cluster<ActorRider<A>>,
     pub(super) result: Result<(), Violation>,
     pub(super) coverage: Coverage,
+    /// The source location of the panic that ended the run.
+    panicked_at: Option<String>,
 }
 
 impl<A: Actor> Trial<A> {
@@ -114,7 +115,7 @@ impl<A: Actor<Call: Clone, CallReply: Clone>> ActorTest<A> {
         let end = Time::ZERO + scenario.script.time;
         let (timed, late) = calls.split_at(calls.partition_point(|call| call.at.is_some()));
         let (during, after) = timed.split_at(timed.partition_point(|call| call.at <= Some(end)));
-        let result = catch_unwind(AssertUnwindSafe(|| {
+        let (result, panicked_at) = panics::catch(|| {
             self.make_calls(&mut cluster, during)?;
             cluster.try_run(end.since(cluster.now()))?;
             let core = end_fault_phase(&mut cluster, &scenario.script);
@@ -132,9 +133,14 @@ impl<A: Actor<Call: Clone, CallReply: Clone>> ActorTest<A> {
                 verdicts::recovery(&cluster, &late, self.is_default_scenario)?;
             }
             result
-        }));
+        });
         let result = result.unwrap_or_else(|panicked| Err(broke_down(cluster.now(), panicked.as_ref())));
-        Trial { coverage: Coverage::of(&cluster, &scenario.script, Default::default()), cluster, result }
+        Trial {
+            coverage: Coverage::of(&cluster, &scenario.script, Default::default()),
+            cluster,
+            result,
+            panicked_at,
+        }
     }
 
     /// Returns the host and the ID of each call.
@@ -167,7 +173,7 @@ impl<A: Actor<Call: Clone, CallReply: Clone>> ActorTest<A> {
                 "seed {seed} failed: {first}\n\nThe failure did not repeat exactly, so it was not shrunk. {why}"
             )
         };
-        let Trial { result, coverage, .. } = self.run_seed(seed);
+        let Trial { result, coverage, panicked_at, .. } = self.run_seed(seed);
         if !result.is_err_and(|again| again.at == first.at && verdicts::is_same_failure(&again, first)) {
             return unstable();
         }
@@ -176,7 +182,7 @@ impl<A: Actor<Call: Clone, CallReply: Clone>> ActorTest<A> {
         let mut calls = self.plan_calls(&script, seed);
         let target = Target::of(&expanded, &coverage, |it| self.trial(it, seed, &calls, None).coverage);
         let (all_calls, all_faults) = (calls.len(), script.fault.len());
-        self.shrink(seed, (&target, first), &mut script, &mut calls);
+        self.shrink(seed, (&target, first, &panicked_at), &mut script, &mut calls);
         let (scenario, recorder) = (target.with(&script), Recorder::new());
         let Trial { cluster, result: Err(found), .. } = self.trial(&scenario, seed, &calls, Some(&recorder))
         else {
@@ -209,7 +215,7 @@ impl<A: Actor<Call: Clone, CallReply: Clone>> ActorTest<A> {
     fn shrink(
         &self,
         seed: u64,
-        (target, first): (&Target, &Violation),
+        (target, first, location): (&Target, &Violation, &Option<String>),
         script: &mut Script,
         calls: &mut Vec<PlannedCall<A::Call>>,
     ) {
@@ -217,18 +223,23 @@ impl<A: Actor<Call: Clone, CallReply: Clone>> ActorTest<A> {
         let mut fails = |script: &Script, calls: &[_]| {
             runs_left = runs_left.checked_sub(1)?;
             let candidate = target.with(script);
-            let Trial { result, coverage, .. } = self.trial(&candidate, seed, calls, None);
-            let rerun = |it: &Scenario| self.trial(it, seed, calls, None).coverage;
+            let run = |it: &Scenario| panics::quietly(|| self.trial(it, seed, calls, None));
+            let Trial { result, coverage, panicked_at, .. } = run(&candidate);
             result.err().filter(|found| {
-                verdicts::is_same_failure(found, first) && target.matches(&candidate, &coverage, rerun)
+                verdicts::is_same_failure(found, first)
+                    && panicked_at == *location
+                    && target.matches(&candidate, &coverage, |it| run(it).coverage)
             })
         };
         let earlier = calls.partition_point(|call| call.at.is_some_and(|at| at <= first.at));
-        if fails(script, &calls[..earlier]).is_some() {
+        if first.invariant != verdicts::RECOVERY && fails(script, &calls[..earlier]).is_some() {
             calls.truncate(earlier);
         }
         loop {
-            let has_fewer_calls = drop_chunks(calls.len(), |chunk| {
+            // With fewer calls after the recovery, even a correct member could stay silent.
+            let is_optional =
+                |call: &PlannedCall<_>| call.at.is_some() || first.invariant != verdicts::RECOVERY;
+            let has_fewer_calls = drop_chunks(calls.partition_point(is_optional), |chunk| {
                 let fewer = [&calls[..chunk.start], &calls[chunk.end..]].concat();
                 fails(script, &fewer).map(|_| *calls = fewer).is_some()
             });

@@ -12,6 +12,8 @@ use crate::net::HostId;
 use crate::timeline::{Entry, Timeline};
 use crate::watch::Violation;
 
+/// The name of the violation for a service that does not recover.
+pub(super) const RECOVERY: &str = "recovery";
 /// Events that are shown before the first difference.
 const CONTEXT: usize = 5;
 
@@ -41,7 +43,7 @@ pub(super) fn recovery<A: Actor>(
         return Ok(());
     };
     Err(Violation {
-        invariant: "recovery".into(),
+        invariant: RECOVERY.into(),
         at: cluster.now(),
         members: silent.iter().map(|host| cluster.host(*host).name().to_owned()).collect(),
         what: format!(

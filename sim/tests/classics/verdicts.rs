@@ -55,6 +55,8 @@ fn a_member_that_stops_replying_after_a_restart_is_named() {
     };
     let text = failure(&local(handle, |_| {}), 1);
     assert!(text.contains("recovery") && text.contains("n1 replied to no call"), "{text}");
+    // With fewer calls, the shrunk test could accuse another member.
+    assert_eq!(text.matches("n1 replied to no call").count(), 2, "{text}");
     local(handle, |_| {}).require_replies(false).run(0..2);
 }
 
@@ -96,6 +98,20 @@ fn shrinking_does_not_trade_one_panic_for_another() {
     });
     let text = failure(&test, 20);
     assert!(text.matches("was issued twice").count() == 2 && !text.contains("too few"), "{text}");
+}
+
+#[test]
+fn shrinking_tells_two_plain_assertions_apart() {
+    let test = local(
+        |cx, id, has_restarted| save_and_reply(cx, id, Some(has_restarted.into())),
+        |cluster| {
+            let replies = Vec::from_iter(cluster.history().iter().filter_map(|(_, reply)| *reply?));
+            assert_eq!(replies.iter().sum::<u64>(), 0);
+            assert_eq!(replies.len().min(1), 1);
+        },
+    );
+    let text = failure(&test, 1);
+    assert!(!text.contains("shrunk to 0 of") && !text.contains("right: 1"), "{text}");
 }
 
 #[test]
