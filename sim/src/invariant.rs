@@ -7,8 +7,8 @@ macro_rules! invariant {
     };
 }
 
-/// The first letters of the IDs.
-pub(crate) const FAMILIES: [u8; 4] = *b"MSLR";
+/// The first letters of the IDs. Only runs with several datacenters check the last family.
+pub(crate) const FAMILIES: [u8; 5] = *b"MSLRD";
 /// The numbers in one family are below this.
 pub(crate) const FAMILY_SIZE: usize = 32;
 

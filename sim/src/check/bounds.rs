@@ -1,4 +1,4 @@
-//! Time bounds for the liveness checkers. They apply while no fault is active.
+//! Time bounds for the liveness checkers. They apply unless a fault can explain missing them.
 //!
 //! Gossip occasionally misses a member, with a probability that decreases as the retransmit limit grows, and
 //! anti-entropy repairs the miss. The spread bound (the time for an update to reach every member) therefore covers
@@ -6,9 +6,13 @@
 
 use std::time::Duration;
 
-use tidings_core::Config;
+use tidings_core::{Config, Time};
 
+use crate::faults::Severity;
+use crate::machine::host::Host;
 use crate::net::Net;
+use crate::rider::Rider;
+use crate::world::World;
 
 /// The bounds apply only if latency is at most the probe timeout divided by this.
 const PROMPT: u32 = 4;
@@ -80,6 +84,24 @@ pub(super) fn conflict_vote(config: &Config, n: usize) -> Option<Duration> {
 /// other addresses for a while, and then the winner's update spreads.
 pub(super) fn replacement(config: &Config, n: usize) -> Option<Duration> {
     Some(completeness(config, n)? + config.gossip.to_the_dead + spread(config, n)?)
+}
+
+/// S9 and R14: how much longer a period may last that several hosts measure in turn.
+pub(super) fn time_lost_by_all<R: Rider>(world: &World<R>) -> Duration {
+    let of_one =
+        |host: &Host<R>| [host.time_lost(Time::ZERO, world.now()), host.stalls.clock_error(world.now())];
+    world.hosts().iter().flat_map(of_one).fold(Duration::ZERO, Duration::saturating_add)
+}
+
+/// Whether an invariant's deadline applies now, given the severity of the faults that it tolerates. If a fault prevents that,
+/// this counts as an excused check.
+pub(super) fn apply<R: Rider>(
+    world: &World<R>,
+    config: &Config,
+    invariant: &str,
+    tolerated: Severity,
+) -> bool {
+    is_prompt(world.net(), config) && !world.exercised.excuses(invariant, world.severity() > tolerated)
 }
 
 /// Whether latency is low enough for the bounds to apply.

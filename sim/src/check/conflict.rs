@@ -8,8 +8,8 @@ use tidings_core::{Event, Member, Node, Time};
 
 use super::bounds;
 use super::context::CheckContext;
-use super::liveness::is_fault_free;
 use super::scene::Scene;
+use crate::faults::Severity;
 use crate::net::HostId;
 use crate::rider::Rider;
 use crate::watch::{Observation, Violation, exercised};
@@ -33,7 +33,10 @@ impl Conflicts {
     ) -> Option<Violation> {
         let Scene { world, cx, .. } = *scene;
         match observed {
-            Observation::Fault { .. } => *self = Conflicts::default(),
+            Observation::Fault { .. } | Observation::Lost { .. } => {
+                cx.exercised.excuse(NAME, self.due.len() + self.replacement_due.len());
+                *self = Conflicts::default();
+            }
             // A process that starts under this name begins a new conflict.
             Observation::Started => {
                 self.due.remove(cx.name);
@@ -57,7 +60,7 @@ impl Conflicts {
         }
         let name = take_due(&mut self.replacement_due, world.now())?;
         let is_tainted = scene.tainted.concern(scene.names.id(&name));
-        if is_tainted { None } else { held_there(world, cx, &name) }
+        if cx.exercised.excuses(NAME, is_tainted) { None } else { held_there(world, cx, &name) }
     }
 
     fn on_event<R: Rider>(
@@ -76,7 +79,9 @@ impl Conflicts {
                 }
                 let votes = world.hosts().iter().all(|host| host.config().members.resolve_conflicts);
                 let bound = bounds::conflict_vote(config, world.hosts().len());
-                if let (true, Some(bound)) = (votes && is_fault_free(world, config), bound) {
+                if let (true, Some(bound)) =
+                    (votes && bounds::apply(world, config, NAME, Severity::Negligible), bound)
+                {
                     self.due.entry(existing.name().to_owned()).or_insert(world.now() + bound);
                 }
                 None

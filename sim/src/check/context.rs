@@ -20,15 +20,32 @@ pub(super) struct CheckContext<'a> {
 }
 
 impl CheckContext<'_> {
-    /// Whether the host was not frozen, blocked or slowed, and had a correct clock, during the last `lately` of local
-    /// time.
-    pub(super) fn was_on_time<R>(&self, host: &Host<R>, lately: Duration) -> bool {
-        let nanos = u64::try_from(lately.as_nanos()).unwrap_or(u64::MAX);
-        let since = Time::from_nanos(self.world_time.as_nanos().saturating_sub(nanos));
-        // The host's timers may still be late even though another fault of its clock has ended.
-        host.clock().is_punctual(self.world_time)
-            && !host.was_hampered_since(since)
-            && !host.had_wrong_clock_since(since)
+    /// The world time at which the last `lately` of the host's local time began, at the earliest.
+    pub(super) fn start_of<R>(&self, host: &Host<R>, lately: Duration) -> Time {
+        let length = lately.saturating_add(host.stalls.clock_error(self.world_time));
+        Time::ZERO + self.world_time.since(Time::ZERO).saturating_sub(length)
+    }
+
+    /// How much the host's timers may have been delayed during the last `lately` of local time.
+    pub(super) fn time_lost<R>(&self, host: &Host<R>, lately: Duration) -> Duration {
+        host.time_lost(self.start_of(host, lately), self.world_time)
+    }
+
+    /// Whether something that `took` this much local time exceeds `most` by more than the time that the host has lost.
+    #[inline]
+    pub(super) fn is_overdue<R>(
+        &self,
+        invariant: &str,
+        host: &Host<R>,
+        took: Duration,
+        most: Duration,
+    ) -> bool {
+        took > most && !self.exercised.excuses(invariant, took - most <= self.time_lost(host, took))
+    }
+
+    /// Whether the host has lost hardly any of the last `lately`.
+    pub(super) fn has_kept_up<R>(&self, host: &Host<R>, lately: Duration) -> bool {
+        self.time_lost(host, lately) <= lately / 20
     }
 
     /// Whether the host has timers to handle before its next input. Those timers may close the stream that the input

@@ -9,6 +9,7 @@ use super::bounds;
 use super::context::CheckContext;
 use super::support::claim::{Claim, Update};
 use super::support::names::Names;
+use crate::faults::Severity;
 use crate::machine::host::Host;
 use crate::net::HostId;
 use crate::rider::Rider;
@@ -41,15 +42,16 @@ pub(super) fn may_wait(
 /// The waits whose outcome is certain, because nothing disturbs the pings.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Deferred {
-    /// When a fault last began or ended, or a process started or stopped.
+    /// When a fault last began, ended or dropped a packet, or a process started or stopped.
     disturbed: Time,
     waiting: Vec<(HostId, Time, Claim)>,
 }
 
 impl Deferred {
-    pub(super) fn see(&mut self, now: Time, observed: &Observation<'_>) {
-        if matches!(observed, Observation::Fault { .. } | Observation::Started | Observation::Stopped) {
-            self.disturbed = now;
+    pub(super) fn see(&mut self, cx: CheckContext<'_>, observed: &Observation<'_>) {
+        if !matches!(observed, Observation::Input(_) | Observation::Output(_)) {
+            self.disturbed = cx.world_time;
+            cx.exercised.excuse(invariant!(M3), self.waiting.len());
             self.waiting.clear();
         }
     }
@@ -58,8 +60,9 @@ impl Deferred {
         let config = world.host(cx.host).config();
         let wait = config.probe.timeout * WAIT_TIMEOUTS;
         // The claim may share the pings of an earlier one.
-        let is_calm = world.now().since(self.disturbed) >= wait && world.net().is_calm();
-        if is_calm && bounds::is_prompt(world.net(), config) {
+        let is_calm = world.now().since(self.disturbed) >= wait
+            && (world.net().is_calm() || world.severity() == Severity::Negligible);
+        if !cx.exercised.excuses(invariant!(M3), !is_calm) && bounds::is_prompt(world.net(), config) {
             self.waiting.push((cx.host, world.now() + wait, claim));
         }
     }
@@ -76,9 +79,14 @@ impl Deferred {
         let (host, name) = (world.host(cx.host), names.text(claim.member));
         let held = host.member(name)?;
         let wait = host.config().probe.timeout * WAIT_TIMEOUTS;
+        // The deadline is in world time.
+        let has_slow_clock = |it: &Host<R>| {
+            it.had_wrong_clock_since(cx.start_of(it, 2 * wait))
+                && it.stalls.clock_error(world.now()) > wait / 10
+        };
         let is_serving = |it: &Host<R>| {
             it.member(it.name()).is_some_and(|own| own.status() == Status::Alive)
-                && cx.was_on_time(it, 2 * wait)
+                && !cx.exercised.excuses(invariant!(M3), !cx.has_kept_up(it, 2 * wait) || has_slow_clock(it))
         };
         let mut processes = world.hosts().iter().filter(|it| it.name() == name && it.node().is_some());
         let is_ignored = match claim.update {

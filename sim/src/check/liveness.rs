@@ -1,15 +1,17 @@
-//! L1, L3, L4 and L9: liveness while no fault is active.
+//! L1, L3, L4 and L9: liveness while no severe fault is active.
 //!
-//! An event creates an obligation, which is checked once, at its deadline. The start of a fault cancels all
-//! obligations.
+//! An event creates an obligation, which is checked once, at its deadline. A severe fault cancels all
+//! obligations. When it is over, L1 and L3 start again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use tidings_core::{Command, Config, Decision, Input, Output, Reply, State, Status, Time, Token, View};
 
 use super::bounds;
+use crate::faults::Severity;
 use crate::machine::host::Host;
 use crate::net::HostId;
 use crate::rider::Rider;
@@ -30,8 +32,10 @@ pub(super) struct Liveness {
     /// For each host that is not running, when its process ended.
     ended: BTreeMap<HostId, Time>,
     leaving: BTreeSet<HostId>,
-    /// A fault began or ended: once none is active, suspect and dead members must recover.
+    /// A severe fault began or ended: once none is active, suspect and dead members must recover.
     unhealed: bool,
+    /// When the last L1 obligation was created. One covers all processes that end at the same instant.
+    detecting_since: Option<Time>,
     /// The contact addresses of each join in progress.
     joining: BTreeMap<(HostId, Token), Vec<SocketAddr>>,
 }
@@ -65,17 +69,19 @@ impl Liveness {
     ) -> Option<Violation> {
         let due = self.due.first_key_value().is_some_and(|((due, _), _)| *due <= world.now());
         let found = if due { self.check_due(world) } else { None };
-        if self.unhealed && world.is_peaceful() && world.net().is_calm() {
+        if let Observation::Fault { .. } = observed {
+            // A fault is observed before its effects begin or end.
+            if world.severity_of(observed) == Severity::Severe {
+                self.cancel(world);
+            }
+            return found;
+        }
+        if self.unhealed && world.severity() < Severity::Severe {
             self.unhealed = false;
             self.must_detect(world);
             self.must_heal(world);
         }
         match observed {
-            Observation::Fault { .. } => {
-                // A fault cancels all obligations. It is observed before its effects begin or end.
-                self.due.clear();
-                self.unhealed = true;
-            }
             Observation::Started => {
                 self.started.resize(self.started.len().max(host + 1), Time::ZERO);
                 self.started[host] = world.now();
@@ -101,6 +107,19 @@ impl Liveness {
             _ => {}
         }
         found
+    }
+
+    fn cancel<R: Rider>(&mut self, world: &World<R>) {
+        for obligation in std::mem::take(&mut self.due).into_values() {
+            let invariant = match obligation.what {
+                Goal::Detected => invariant!(L1),
+                Goal::Healed => invariant!(L3),
+                Goal::Refuted { .. } => invariant!(L4),
+                Goal::Joined { .. } => invariant!(L9),
+            };
+            world.exercised.excuse(invariant, 1);
+        }
+        (self.unhealed, self.detecting_since) = (true, None);
     }
 
     fn require(&mut self, made: Time, due: Time, what: Goal) {
@@ -136,8 +155,10 @@ impl Liveness {
             return;
         }
         self.doubted.insert(key, now);
-        let n = world.hosts().len();
-        if let (true, Some(bound)) = (is_fault_free(world, config), bounds::refutation(config, n)) {
+        if self.reachable(world, at, member, now).is_some()
+            && bounds::apply(world, config, invariant!(L4), Severity::Lossy)
+            && let Some(bound) = bounds::refutation(config, world.hosts().len())
+        {
             self.require(now, now + bound, Goal::Refuted { at, member: member.clone() });
         }
     }
@@ -145,9 +166,14 @@ impl Liveness {
     /// Creates the L1 obligation for processes that have ended, now or during faults.
     fn must_detect<R: Rider>(&mut self, world: &World<R>) {
         let n = world.hosts().len();
-        if self.ended.is_empty() || !world.hosts().iter().all(|host| is_fault_free(world, host.config())) {
+        let applies = |host: &Host<R>| bounds::apply(world, host.config(), invariant!(L1), Severity::Lossy);
+        if self.ended.is_empty()
+            || self.detecting_since == Some(world.now())
+            || !world.hosts().iter().all(applies)
+        {
             return;
         }
+        self.detecting_since = Some(world.now());
         let bounds = world.hosts().iter().map(|host| bounds::completeness(host.config(), n));
         if let Some(slowest) = bounds.collect::<Option<Vec<_>>>().and_then(|all| all.into_iter().max()) {
             self.require(world.now(), world.now() + slowest, Goal::Detected);
@@ -160,7 +186,7 @@ impl Liveness {
         let Some(first) = world.hosts().first().filter(|_| !self.doubted.is_empty()) else { return };
         let config = first.config();
         let bound = bounds::heal(config, world.hosts().len(), self.log_miss_chance(world));
-        if let (true, Some(bound)) = (is_fault_free(world, config), bound) {
+        if let (true, Some(bound)) = (bounds::is_prompt(world.net(), config), bound) {
             self.require(now, now + bound, Goal::Healed);
         }
     }
@@ -191,7 +217,9 @@ impl Liveness {
 
     fn on_joined<R: Rider>(&mut self, world: &World<R>, newcomer: HostId, contacts: &[SocketAddr]) {
         let config = world.host(newcomer).config();
-        if !is_fault_free(world, config) || self.is_healing(world) {
+        if !bounds::apply(world, config, invariant!(L9), Severity::Lossy)
+            || world.exercised.excuses(invariant!(L9), self.is_healing(world))
+        {
             return;
         }
         let known: Vec<View> = contacts
@@ -205,11 +233,12 @@ impl Liveness {
         }
     }
 
-    /// Whether a host has been running since `since`, is not leaving, and is not frozen, blocked or slowed.
-    fn was_there<R>(&self, machine: &Host<R>, host: HostId, since: Time) -> bool {
+    /// Whether a host has been running since `since`, is not leaving, and has had no long stall.
+    fn was_there<R: Rider>(&self, world: &World<R>, host: HostId, since: Time) -> bool {
+        let machine = world.host(host);
         let started = self.started.get(host).copied().unwrap_or(Time::ZERO);
         machine.node().is_some()
-            && !machine.is_hampered()
+            && !has_stalled_after(world, host, since)
             && !self.leaving.contains(&host)
             && started <= since
     }
@@ -227,7 +256,7 @@ impl Liveness {
         let host = *world.net().addresses.get(&addr)?;
         let there = world.host(host);
         let same = there.name() == member && there.addr() == addr;
-        let both = self.was_there(here, at, since) && self.was_there(there, host, since);
+        let both = self.was_there(world, at, since) && self.was_there(world, host, since);
         (same && both && are_compatible(here.config(), there.config())).then_some(host)
     }
 
@@ -258,7 +287,7 @@ impl Liveness {
             let holds = |(at, machine): &(HostId, &Host<R>)| {
                 let held = machine.member(stopped.name());
                 let alive = held.is_some_and(|held| matches!(held.state(), State::Alive | State::Suspect));
-                alive && self.was_there(machine, *at, made)
+                alive && self.was_there(world, *at, made)
             };
             if let Some((at, machine)) = world.hosts().iter().enumerate().find(holds)
                 && !runs(stopped.name())
@@ -321,7 +350,7 @@ impl Liveness {
         known: &[View],
     ) -> Option<Violation> {
         let machine = world.host(newcomer);
-        if !self.was_there(machine, newcomer, made) {
+        if !self.was_there(world, newcomer, made) {
             return None;
         }
         exercised!(world, L9);
@@ -358,7 +387,7 @@ impl Liveness {
                 .is_some_and(|m| m.status() == Status::Alive && m.addr() == there.addr());
             if host == newcomer
                 || !was_known
-                || !self.was_there(there, host, made)
+                || !self.was_there(world, host, made)
                 || !are_compatible(me.config(), there.config())
             {
                 continue;
@@ -374,9 +403,10 @@ impl Liveness {
     }
 }
 
-/// Whether no fault is active and messages are fast, so that the bounds hold.
-pub(super) fn is_fault_free<R: Rider>(world: &World<R>, config: &Config) -> bool {
-    world.is_peaceful() && world.net().is_calm() && bounds::is_prompt(world.net(), config)
+/// Whether a host has stalled for long, as a slow [`Machine`](crate::Machine) may without any fault. The stall at whose end an
+/// obligation was created does not count.
+pub(super) fn has_stalled_after<R: Rider>(world: &World<R>, host: HostId, since: Time) -> bool {
+    world.host(host).has_stalled_since(since + Duration::from_nanos(1), world.now())
 }
 
 /// Whether some view still has this name at a previous address. Members with such a view do not forward updates about

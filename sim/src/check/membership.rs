@@ -162,7 +162,7 @@ impl Membership {
         claim: &Claim,
     ) -> Option<Violation> {
         let Claim { member, incarnation, .. } = *claim;
-        if scene.tainted.concern(member) {
+        if scene.cx.exercised.excuses(invariant!(M2), scene.tainted.concern(member)) {
             return None;
         }
         exercised!(scene.cx, M2);
@@ -220,7 +220,7 @@ impl Membership {
             }
             held = held.filter(|old| old.state() != State::Forgotten && !transitions.has_forgotten(name));
         }
-        if !scene.tainted.concern(id) {
+        if !cx.exercised.excuses(invariant!(S7), scene.tainted.concern(id)) {
             // This also covers streams, which are not decoded.
             let issued = self.issued(scene, id, new.incarnation());
             if new.incarnation() > issued {

@@ -4,10 +4,10 @@
 //! below, the members involved and the time.
 //!
 //! The M (membership), S (Serf features, such as user events and queries) and R (registry) invariants are checked at
-//! every event on a host. The L (liveness) invariants apply only while no fault is active and latency is low. L2, L5,
+//! every event on a host. The L (liveness) invariants apply only while latency is low and no fault [excuses](#exemptions) them. L2, L5,
 //! L6, L8, L13 and R11 are checked after the last fault, once the cluster has converged. M17 is checked by `tidings-sim
 //! run --twice`. L15 to L24 are the exception: they apply only in runs with [lasting faults](crate::LastingFault). L25 is
-//! checked whenever a fault has ended.
+//! checked whenever a fault has ended. The D invariants apply only in runs with [several datacenters](crate::federation).
 //!
 //! In the table, a *view* is a node's member list. The *spread bound* is the time allowed for an update to reach every
 //! member, by gossip plus one push/pull (a full state exchange between two nodes). `check/bounds.rs` computes this and
@@ -15,18 +15,12 @@
 //!
 #![doc = include_str!("invariants.md")]
 //!
-//! # Exemptions
-//!
-//! A forged or corrupted packet exempts the members it names from the invariants that assume genuine messages
-//! (`check/tainted.rs`). The checkers do not parse logs. They observe inputs, outputs, the node's own trace, and
-//! immutable views, which are cheap to store.
-//!
-//! While a fault slows a host or makes its clock wrong, the simulator allows that host to miss deadlines. The same
-//! applies to operations that began during the fault and finish after it. This exemption covers M7 (the suspicion
-//! timeout), M12 (probe timeouts scaled by local health), M14 (the timing of nacks) and S5 (how long an intent is
-//! kept).
+#![doc = include_str!("exemptions.md")]
 //!
 //! # Testing the checkers
+//!
+//! The checkers do not parse logs. They observe inputs, outputs, the node's own trace, and immutable views, which are cheap to
+//! store.
 //!
 //! With the `testing` feature, the core contains deliberate bugs that scripts enable by name
 //! (`bugs = ["RefutesInVain"]` under `[config]`). `tests/bugs.rs` asserts that each bug is caught by the invariants it
@@ -73,6 +67,7 @@ use self::context::CheckContext;
 use self::scene::Scene;
 use self::support::claim::Claim;
 use self::support::names;
+use crate::faults::Severity;
 use crate::machine::host::Host;
 use crate::net::HostId;
 use crate::rider::Rider;
@@ -278,6 +273,11 @@ impl Checks {
             let PerHost { probes, membership, .. } = &mut self.hosts[host];
             return probes::on_trace(cx, machine, &mut self.names, probes, membership, trace);
         }
+        if let Observation::Fault { .. } | Observation::Lost { .. } = observed
+            && world.severity_of(observed) == Severity::Negligible
+        {
+            return self.queues.see(world, observed);
+        }
         if let Some(found) =
             self.liveness.see(world, host, observed).or_else(|| self.packets.rings.overdue(world))
         {
@@ -286,10 +286,10 @@ impl Checks {
         if let Some(found) = self.queues.see(world, observed) {
             return Some(found);
         }
-        self.deferred.see(world.now(), observed);
+        self.deferred.see(cx, observed);
         let found = self.accidents.see(world, cx, observed).or(self.old_news.see(world, cx, observed));
         let found = found.or(self.lifecycle.see(world, cx, observed, || self.liveness.is_healing(world)));
-        if let Some(found) = found.filter(|_| !self.tainted.any()) {
+        if let Some(found) = found.filter(|it| !cx.exercised.excuses(&it.invariant, self.tainted.any())) {
             return Some(found);
         }
         let Checks { registry, liveness, conflicts, names, tainted, .. } = self;
@@ -317,7 +317,7 @@ impl Checks {
             }
             Observation::Fault { .. } => {
                 self.tainted.on_fault(world);
-                self.packets.rings.on_fault(world.now());
+                self.packets.rings.on_fault(cx);
                 None
             }
             Observation::Input(input) => {
@@ -335,7 +335,10 @@ impl Checks {
                 self.hosts[host].filled |= !routine::is_routine(observed);
                 self.on_output(world, cx, output)
             }
-            Observation::Lost { .. } => None,
+            Observation::Lost { .. } => {
+                self.packets.rings.on_fault(cx);
+                None
+            }
         }
     }
 
@@ -358,8 +361,9 @@ impl Checks {
                 None
             }
             Output::Event(event) => {
-                if let (Event::Query(query), false) = (event, self.tainted.concern_queries())
+                if let Event::Query(query) = event
                     && let Some(found) = self.audiences.on_query(cx, machine, query)
+                    && !cx.exercised.excuses(invariant!(S4), self.tainted.concern_queries())
                 {
                     return Some(found);
                 }

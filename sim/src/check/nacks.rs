@@ -134,7 +134,7 @@ impl Nacks {
         }
         let least = host.config().probe.nack_after();
         // The arrival time is certain only if the request was received exactly once.
-        let late = received == 1 && passed > least + ALLOWANCE && cx.was_on_time(host, passed);
+        let late = received == 1 && cx.is_overdue(NAME, host, passed, least + ALLOWANCE);
         if passed >= least && !late {
             return None;
         }
@@ -158,12 +158,18 @@ impl Nacks {
     ) -> Option<Violation> {
         let (since, request) = *pending_nacks.0.front()?;
         let passed = cx.local.since(since);
-        if passed <= host.config().probe.nack_after() + ALLOWANCE {
+        let most = host.config().probe.nack_after() + ALLOWANCE;
+        if passed <= most {
+            return None;
+        }
+        let help = self.requests.get_mut(&request).and_then(|helpers| helpers.get(&cx.host));
+        let is_open = help.is_some_and(|Help { acks, nacks, .. }| acks + nacks == 0);
+        // A host that is only late still has to respond.
+        if is_open && !cx.is_overdue(NAME, host, passed, most) {
             return None;
         }
         pending_nacks.0.pop_front();
-        let Help { acks, nacks, .. } = *self.requests.get_mut(&request)?.get(&cx.host)?;
-        if acks + nacks > 0 || !cx.was_on_time(host, passed) {
+        if !is_open {
             return None;
         }
         let what = format!(

@@ -4,11 +4,13 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use tidings_core::{
     Cause, Decision, Event, Input, LamportTime, MemberEventKind, Output, State, Status, Time, Trace,
 };
 
+use super::bounds;
 use super::context::CheckContext;
 use super::former_members::shares_departures;
 use crate::machine::host::Host;
@@ -30,8 +32,8 @@ pub(super) struct OldNews {
 struct HostState {
     /// When the host pruned or reaped each member, and the Lamport time of the member's last status.
     erased: BTreeMap<Arc<str>, (Time, LamportTime)>,
-    /// When the host must have reaped each member that it knows only from a peer.
-    reap_by: BTreeMap<Arc<str>, Time>,
+    /// When the host must have reaped each member that it knows only from a peer, and how much later faults allow.
+    reap_by: BTreeMap<Arc<str>, (Time, Duration)>,
 }
 
 /// Whether a host has learned from a push/pull that a member that it does not know has failed or left.
@@ -98,18 +100,21 @@ impl OldNews {
         let (members, in_transit) = (&host.config().members, host.config().stream.timeout);
         let retention =
             if *after == Status::Left { members.tombstone_timeout } else { members.reconnect_timeout };
-        seen.reap_by.insert(member.clone(), witnessed + retention + members.reap_interval + in_transit);
+        seen.reap_by.insert(
+            member.clone(),
+            (witnessed + retention + members.reap_interval + in_transit, Duration::ZERO),
+        );
         None
     }
 
     fn check_reaped<R: Rider>(&mut self, world: &World<R>, cx: CheckContext<'_>) -> Option<Violation> {
         let reap_by = &mut self.hosts.get_mut(&cx.host)?.reap_by;
-        let member = reap_by.iter().find(|(_, due)| **due < cx.world_time)?.0.clone();
-        let due = reap_by.remove(&member)?;
+        let member = reap_by.iter().find(|(_, (due, extra))| *due + *extra < cx.world_time)?.0.clone();
+        let (due, _) = reap_by.remove(&member)?;
         // Any host may have measured a part of the departure's age.
-        let was_late =
-            |host: &Host<R>| host.had_wrong_clock_since(Time::ZERO) || host.was_hampered_since(Time::ZERO);
-        if world.hosts().iter().any(was_late) {
+        let extra = bounds::time_lost_by_all(world);
+        if cx.exercised.excuses(NAME, cx.world_time <= due + extra) {
+            reap_by.insert(member, (due, extra));
             return None;
         }
         cx.violation(

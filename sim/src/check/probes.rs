@@ -8,10 +8,10 @@ use tidings_core::{Decision, Node, ProbeResult, State, Time, Trace};
 use super::context::CheckContext;
 use super::membership;
 use super::support::names::{NameId, Names};
-use super::support::sliding_max::SlidingMax;
 use super::transition::is_live;
 use crate::machine::host::Host;
 use crate::util::hash::{FastHasher, FastMap};
+use crate::util::sliding_max::SlidingMax;
 use crate::watch::{Violation, exercised};
 
 #[derive(Clone, Debug, Default)]
@@ -32,7 +32,7 @@ pub(super) struct HostState {
     /// Number of joins and rejoins. Each allows one extra probe on top of the M9 bound.
     came: u32,
     /// How many live members there were at each probe.
-    live: SlidingMax,
+    live: SlidingMax<u32, usize>,
     /// The largest view size since the host's queues were last empty.
     largest: usize,
     /// The target of the probe started by the current input, if it is suspect. The ping must carry the suspicion.
@@ -213,7 +213,7 @@ fn stretched<R>(
 ) -> Option<Violation> {
     exercised!(cx, M12);
     let (took, most) = (cx.local.since(since), base * host.config().awareness.max.max(1));
-    let late = took > most + Duration::from_millis(1) && cx.was_on_time(host, took);
+    let late = cx.is_overdue(invariant!(M12), host, took, most + Duration::from_millis(1));
     if took >= least && !late {
         return None;
     }

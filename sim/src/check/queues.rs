@@ -55,3 +55,26 @@ impl Queues {
         None
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::machine::host::HostInput;
+    use crate::{Cluster, FaultKind, Pick};
+
+    #[test]
+    fn an_input_that_stays_queued_after_a_fault_is_a_violation() {
+        for is_stuck in [false, true] {
+            let mut cluster = Cluster::lan(3).start();
+            let slow =
+                FaultKind::SlowCpu { members: Pick::These(vec![1]), service: DELAY / 20, queue_bytes: None };
+            cluster.trouble(DELAY, slow).run(3 * DELAY / 2);
+            if is_stuck {
+                // As if the simulator had scheduled no event for the host to look at its queue.
+                cluster.world.host_mut(1).wait(HostInput::Clock(Duration::ZERO));
+            }
+            let found = cluster.try_run(5 * DELAY).err().map(|it| (it.invariant, it.members));
+            assert_eq!(found, is_stuck.then(|| (invariant!(L25).to_owned(), vec!["n1".to_owned()])));
+        }
+    }
+}

@@ -7,12 +7,13 @@ use std::time::Duration;
 use smallvec::SmallVec;
 use tidings_core::{Member, State, Time, View};
 
+use super::bounds;
 use super::context::CheckContext;
-use super::liveness::is_fault_free;
 use super::received::SentPacket;
 use super::scene::Scene;
 use super::support::expiring_map::ExpiringMap;
 use crate::decode::{AgedUpdate, RingContent};
+use crate::faults::Severity;
 use crate::net::HostId;
 use crate::rider::Rider;
 use crate::util::hash::FastHasher;
@@ -78,9 +79,10 @@ impl Rings {
         *self.reset_at.put((host, FastHasher::of(member.as_bytes())), now) = now;
     }
 
-    /// A fault cancels all obligations.
-    pub(super) fn on_fault(&mut self, now: Time) {
-        self.fault = Some(now);
+    /// A fault or a lost packet cancels all obligations.
+    pub(super) fn on_fault(&mut self, cx: CheckContext<'_>) {
+        self.fault = Some(cx.world_time);
+        cx.exercised.excuse(invariant!(L10), self.missed.len());
         self.missed.clear();
     }
 
@@ -93,7 +95,7 @@ impl Rings {
         round: &[AgedUpdate],
     ) -> Option<Violation> {
         let Scene { world, cx, .. } = *scene;
-        if scene.tainted.any() {
+        if cx.exercised.excuses(invariant!(M18), scene.tainted.any()) {
             // With forgeries, two claims can both appear to be the member's own and keep replacing each other.
             return None;
         }
@@ -154,7 +156,7 @@ impl Rings {
         digests: &RingContent,
     ) -> Option<Violation> {
         // The receiver of a corrupted ping may mistake its sender for another member.
-        if !digests.any || scene.tainted.any() {
+        if !digests.any || scene.cx.exercised.excuses(invariant!(M19), scene.tainted.any()) {
             return None;
         }
         let Scene { world, cx, .. } = *scene;
@@ -190,23 +192,27 @@ impl Rings {
         packet: &SentPacket,
     ) {
         let named = &packet.content.named;
-        let calm = self.fault.is_none_or(|fault| cx.world_time.since(fault) >= CALM);
-        if named.is_empty() || cx.world_time.since(packet.sent) > PROMPT || !calm {
-            // A delayed packet may advertise expired updates.
+        if named.is_empty() {
             return;
         }
         let host = world.host(cx.host);
         let Some(sender) = world.net().addresses.get(&from) else { return };
         let Some(node) = host.node() else { return };
         let is_new = self.started.get(cx.host).is_none_or(|start| cx.world_time.since(*start) < NEW);
-        let listens = !is_new
-            && know_each_other(world, cx.host, *sender)
-            && is_fault_free(world, host.config())
-            && cx.was_on_time(host, NEW);
-        if !listens {
+        let mut missed = named.iter().filter(|id| !node.knows_update(**id)).peekable();
+        if is_new || missed.peek().is_none() || !know_each_other(world, cx.host, *sender) {
             return;
         }
-        for id in named.iter().filter(|id| !node.knows_update(**id)) {
+        // A delayed packet may advertise expired updates.
+        let is_disturbed = self.fault.is_some_and(|fault| cx.world_time.since(fault) < CALM)
+            || cx.world_time.since(packet.sent) > PROMPT
+            || !cx.has_kept_up(host, NEW);
+        if cx.exercised.excuses(invariant!(L10), is_disturbed)
+            || !bounds::apply(world, host.config(), invariant!(L10), Severity::Negligible)
+        {
+            return;
+        }
+        for id in missed {
             self.missed.insert((cx.world_time + REPAIR_TIME, cx.host, *id), *sender);
         }
     }

@@ -144,8 +144,8 @@ impl Serf {
                     );
                     return cx.violation(invariant!(S2), "", what);
                 }
-                if !tainted.concern_serf()
-                    && !self.issued.contains(&event_key(0, &event.name, &event.payload))
+                if !self.issued.contains(&event_key(0, &event.name, &event.payload))
+                    && !cx.exercised.excuses(invariant!(S3), tainted.concern_serf())
                 {
                     let what = format!(
                         "the node delivered event {} (Lamport time {ltime}), which no member sent",
@@ -193,7 +193,8 @@ impl Serf {
                 None
             }
             Event::Query(query) => {
-                if tainted.concern_serf() || self.queries.contains(&event_key(0, &query.name, &query.payload))
+                if self.queries.contains(&event_key(0, &query.name, &query.payload))
+                    || cx.exercised.excuses(invariant!(S3), tainted.concern_serf())
                 {
                     return None;
                 }
@@ -267,7 +268,7 @@ fn old_intent<R>(cx: CheckContext<'_>, host: &Host<R>) -> Option<Violation> {
     let members = &host.config().members;
     let most = members.recent_intent_timeout + members.reap_interval + Duration::from_secs(1);
     let age = cx.local.since(since);
-    if age <= most || !cx.was_on_time(host, age) {
+    if !cx.is_overdue(invariant!(S5), host, age, most) {
         return None;
     }
     let what = format!(

@@ -124,7 +124,8 @@ impl Suspicion {
         let most =
             shortest(config, self.members).mul_f64(config.suspicion.max_mult).max(config.suspicion.restart);
         let soon = took + Duration::from_millis(1) < least;
-        let late = took > most + Duration::from_millis(1) && cx.was_on_time(host, took);
+        let late = cx.is_overdue(NAME, host, took, most + Duration::from_millis(1))
+            && !cx.exercised.excuses(NAME, is_in_grace(cx, host, took));
         if !soon && !late {
             return None;
         }
@@ -137,6 +138,16 @@ impl Suspicion {
             ),
         )
     }
+}
+
+/// Whether the host may have kept a suspicion open to listen for a refutation that it missed during a stall
+/// (`core/docs/gossip.md#local-stalls`).
+fn is_in_grace<R>(cx: CheckContext<'_>, host: &Host<R>, took: Duration) -> bool {
+    let config = host.config();
+    let grace = shortest(config, 1).max(config.suspicion.hearing.unwrap_or_default()) + config.probe.interval;
+    let lately = grace.saturating_add(cx.time_lost(host, took));
+    host.stalls.was_blocked_since(cx.start_of(host, lately))
+        || cx.time_lost(host, lately) >= config.probe.timeout
 }
 
 /// The minimum suspicion timeout in a cluster of `n` members.

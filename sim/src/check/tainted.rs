@@ -5,15 +5,9 @@
 //! packet names are exempt from then on, as is anything that a corrupted Serf message can change. A hostile host taints
 //! all members. A truncated packet loses messages, but contains nothing false.
 //!
-//! A tainted member is exempt from M2, S7 and the part of M15 that maps its name to the winner's address. A corrupted
-//! Serf message suspends S3, R1 and the filter check of S4. A `hostile` fault also suspends S3 and R1.
-//!
-//! M18 and M19 are suspended once a `corrupt` or `hostile` fault begins. Two conflicting updates that appear to come
-//! from the same member can replace each other, and a corrupted ping may be attributed to the wrong sender.
-//!
-//! Those two faults and `truncate` also relax two checks at the end of the run. L2 ignores differences in incarnation
-//! numbers and tags, and L6 allows events that correct a member's tags late. The reason is that a false update can have
-//! the same incarnation number as a genuine one, and members then cannot tell which is newer.
+//! `exemptions.md` lists the affected invariants. Two conflicting updates that appear to come from the same member can replace
+//! each other, and a corrupted ping may be attributed to the wrong sender. A false update can also have the same incarnation
+//! number as a genuine one, and members then cannot tell which is newer.
 
 use tidings_core::Config;
 use tidings_core::wire::message::Message;
@@ -33,6 +27,8 @@ pub(super) struct TaintedMembers {
     forged: bool,
     /// A `corrupt` fault has begun.
     damaged: bool,
+    /// A corrupted packet has arrived.
+    has_arrived: bool,
     /// A `truncate` fault has begun.
     cut: bool,
     decoder: Decoder,
@@ -55,7 +51,7 @@ impl TaintedMembers {
 
     /// Whether any packet may have been forged or corrupted.
     pub(super) const fn any(&self) -> bool {
-        self.forged || self.damaged
+        self.forged || self.has_arrived
     }
 
     pub(super) const fn watch(&self) -> bool {
@@ -76,6 +72,7 @@ impl TaintedMembers {
         if self.sent.contains(&hash) {
             return;
         }
+        self.has_arrived = true;
         let TaintedMembers { decoder, named, serf, .. } = self;
         decoder.read(config, payload, |message| {
             let member = match message {

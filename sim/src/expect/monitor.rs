@@ -49,7 +49,7 @@ impl Monitor {
             instant: Time::ZERO,
             stepped: Vec::new(),
             has_cluster_changed: false,
-            alarms: has_limit.then(|| (AlarmClassifier::ignoring_short_stalls(), Names::default())),
+            alarms: has_limit.then(|| (AlarmClassifier::default(), Names::default())),
         }
     }
 
@@ -71,7 +71,7 @@ impl Monitor {
     pub(crate) fn next_time(&self) -> Option<Time> {
         let next = |track: &Track| match track.finding {
             Finding::Waiting => Some(track.start()),
-            Finding::Active => Some(track.end()),
+            Finding::Active => Some(track.end().min(track.next_look)),
             _ => None,
         };
         self.tracks.iter().filter_map(next).min()
@@ -85,6 +85,9 @@ impl Monitor {
             if track.finding == Finding::Waiting && track.start() <= now {
                 track.finding = Finding::Active;
                 track.check(world, &mut self.observers, &self.topics, now, None)?;
+            }
+            if track.finding == Finding::Active && track.next_look <= now {
+                track.require_observer(world, &self.observers)?;
             }
             if track.finding == Finding::Active && track.end() <= now {
                 track.check(world, &mut self.observers, &self.topics, now, None)?;

@@ -65,8 +65,8 @@ pub(super) struct Track {
     crashed: BTreeMap<HostId, Time>,
     /// Set once all running observers have reached the state, if others were frozen or down.
     absentees: Option<Absentees>,
-    /// Since when all observers of an `always` have been frozen.
-    frozen_since: Option<Time>,
+    /// The earliest time at which all observers of an `always` can have been frozen for too long.
+    pub(super) next_look: Time,
 }
 
 impl Track {
@@ -83,7 +83,11 @@ impl Track {
             checked: BTreeSet::new(),
             crashed: BTreeMap::new(),
             absentees: None,
-            frozen_since: None,
+            next_look: if expected.always.is_some() {
+                Time::ZERO + expected.at + FROZEN_MAX
+            } else {
+                Time::MAX
+            },
         }
     }
 
@@ -152,13 +156,13 @@ impl Track {
     fn on_reached<R: Rider>(&mut self, world: &World<R>, observers: &mut Observers, at: Time) {
         let mut absentees = Absentees::new((self.start(), self.end()), at);
         for (host, machine) in world.hosts().iter().enumerate() {
-            if machine.node().is_none() {
-                self.crashed
-                    .get(&host)
-                    .into_iter()
-                    .for_each(|since| absentees.add_crashed(host, machine, *since, at));
-            } else if !observers.could_include(world, &self.expected, host) {
-            } else if machine.frozen > 0 && self.sees_wrong(world, observers, host) {
+            if let (None, Some(since)) = (machine.node(), self.crashed.get(&host)) {
+                absentees.add_crashed(host, machine, *since, at);
+            }
+            if !observers.could_include(world, &self.expected, host) {
+                continue;
+            }
+            if machine.frozen > 0 && self.sees_wrong(world, observers, host) {
                 absentees.add_frozen(host, machine, at);
             } else {
                 self.checked.insert(host);
@@ -199,7 +203,9 @@ impl Track {
     }
 
     fn note_unchecked<R: Rider>(&mut self, world: &World<R>, observers: &Observers) {
-        if self.expected.seen_by == Hosts::Running {
+        // An `eventually` has already counted the running members that it did not wait for.
+        let is_running = self.expected.seen_by == Hosts::Running;
+        if is_running && self.expected.eventually.is_some() {
             return;
         }
         // A member is not asked about itself.
@@ -209,8 +215,11 @@ impl Track {
             }
             _ => true,
         };
-        let is_named =
-            |host: &HostId| observers.selects(world, &self.expected.seen_by, *host) && has_subject(*host);
+        let is_named = |host: &HostId| {
+            observers.selects(world, &self.expected.seen_by, *host)
+                && (!is_running || observers.could_include(world, &self.expected, *host))
+                && has_subject(*host)
+        };
         let named = Vec::from_iter((0..world.hosts().len()).filter(is_named));
         self.excused.observers.extend(named.iter().filter(|host| !self.checked.contains(host)));
         self.excused.is_majority = 2 * self.excused.observers.len() > named.len();
@@ -261,12 +270,6 @@ impl Track {
             }
             return Ok(());
         }
-        if let Some(since) = self.frozen_since {
-            if at.min(self.end()).since(since) >= FROZEN_MAX {
-                return self.fail(world, at, unobserved(false));
-            }
-            self.frozen_since = self.frozen_since.filter(|_| !self.has_observer(world, observers));
-        }
         if at >= self.end() {
             return Ok(());
         }
@@ -278,13 +281,30 @@ impl Track {
         if is_broken && let Some(why) = observers.explain(world, &self.expected, &self.events) {
             return self.fail(world, at, why);
         }
-        if self.expected.always.is_some() && stepped.is_none() && !self.has_observer(world, observers) {
-            if !all.clone().any(|host| observers.could_include(world, &self.expected, host)) {
-                return self.fail(world, at, unobserved(false));
-            }
-            self.frozen_since.get_or_insert(at);
+        let could_observe = |host| observers.could_include(world, &self.expected, host);
+        if self.expected.always.is_some() && stepped.is_none() && !all.clone().any(could_observe) {
+            return self.fail(world, at, unobserved(false));
         }
         Ok(())
+    }
+
+    /// Fails an `always` whose observers have all been frozen for too long. This polls, because no observation shows the
+    /// single freezes of `pauses` and `naps`.
+    pub(super) fn require_observer<R: Rider>(
+        &mut self,
+        world: &World<R>,
+        observers: &Observers,
+    ) -> Result<(), Violation> {
+        let (now, mut shortest) = (world.now(), FROZEN_MAX);
+        for host in (0..world.hosts().len()).filter(|it| observers.could_include(world, &self.expected, *it))
+        {
+            shortest = shortest.min(world.host(host).stalls.current_freeze(now));
+            if shortest.is_zero() {
+                break;
+            }
+        }
+        self.next_look = now + (FROZEN_MAX - shortest);
+        if shortest == FROZEN_MAX { self.fail(world, now, unobserved(false)) } else { Ok(()) }
     }
 
     fn has_observer<R: Rider>(&self, world: &World<R>, observers: &Observers) -> bool {
@@ -306,11 +326,12 @@ impl Track {
         observers.sightings(world, &self.expected, self.events.at(host)).any(|it| !it.is_right)
     }
 
+    /// Like [`sees_wrong`](Self::sees_wrong) for an observer that can respond, and records that it was checked.
     fn is_wrong<R: Rider>(&mut self, world: &World<R>, observers: &mut Observers, host: HostId) -> bool {
         if !observers.includes(world, &self.expected, host) {
             return false;
         }
-        if self.expected.eventually.is_none() && self.expected.seen_by != Hosts::Running {
+        if self.expected.eventually.is_none() {
             self.checked.insert(host);
         }
         let Track { expected, events, is_observed, .. } = self;

@@ -176,22 +176,26 @@ impl<R> Injector<'_, R> {
                 }
                 FaultKind::ClockDrift { ppm, .. } => {
                     machine.clock.drift(now, *ppm);
+                    machine.stalls.add_drift(*ppm);
                     machine.clock_wrong_until = Some(Time::MAX);
                     Undo::Drift(host, *ppm)
                 }
                 FaultKind::CoarseTimers { grain, .. } => {
+                    machine.stalls.add_delay(now, machine.timer_delay());
                     machine.clock.coarsen(*grain);
                     machine.clock_wrong_until = Some(Time::MAX);
                     Undo::Grain(host, *grain)
                 }
                 FaultKind::LateTimers { by, .. } => {
                     let late = (timers.part(host as u64), *by);
+                    machine.stalls.add_delay(now, machine.timer_delay());
                     machine.clock.delay_timers(Some(late.clone()));
                     machine.clock_wrong_until = Some(Time::MAX);
                     Undo::Lateness(host, late)
                 }
                 FaultKind::ClockBack { by, .. } => {
                     machine.clock.set_back(now, *by);
+                    machine.stalls.add_clock_step(*by);
                     machine.clock_wrong_until = Some(Time::MAX);
                     Undo::SetBack(host)
                 }
@@ -210,6 +214,8 @@ impl<R> Injector<'_, R> {
                 }
                 FaultKind::ClockJump { by, .. } => {
                     machine.clock.jump(now, *by);
+                    machine.stalls.add_clock_step(*by);
+                    machine.stalls.add_delay(now, *by);
                     machine.clock_wrong_until = machine.clock_wrong_until.max(Some(now));
                     self.effects.push(Effect::Rearm(host));
                     continue;
@@ -339,7 +345,9 @@ impl<R> Injector<'_, R> {
                     Undo::Grain(of, grain) if *of == host => Some(*grain),
                     _ => None,
                 });
-                self.hosts[host].clock.coarsen(other.unwrap_or_default());
+                let machine = &mut self.hosts[host];
+                machine.stalls.add_delay(now, machine.timer_delay());
+                machine.clock.coarsen(other.unwrap_or_default());
                 self.clock_eased(host);
             }
             Undo::Lateness(host, _) => {
@@ -347,7 +355,9 @@ impl<R> Injector<'_, R> {
                     Undo::Lateness(of, late) if *of == host => Some(late.clone()),
                     _ => None,
                 });
-                self.hosts[host].clock.delay_timers(other);
+                let machine = &mut self.hosts[host];
+                machine.stalls.add_delay(now, machine.timer_delay());
+                machine.clock.delay_timers(other);
                 self.clock_eased(host);
             }
             Undo::SetBack(host) => {

@@ -8,8 +8,10 @@ use tidings_core::{Output, Time};
 use super::aimed::Target;
 use super::crash_point::{CrashPoint, Doomed};
 use super::operator::Retired;
+use super::severity::{DELAY_DIVISOR, DUTY_DIVISOR, SMALL_FAULTS_MAX, Severity};
 use super::{Fault, FaultKind, Replacement, RestartMode};
 use crate::harness::action_log::ScriptClock;
+use crate::machine::host::Host;
 use crate::net::{ConditionId, HostId, Net};
 use crate::rng::{Purpose, SeededRng};
 use crate::streams;
@@ -73,6 +75,8 @@ pub(super) struct Planned {
     /// The fault with its targets resolved when it began.
     struck: FaultKind,
     begun: bool,
+    /// What the fault can explain while it is active.
+    severity: Severity,
     /// The start and end times that a script must use to reproduce the run. `None` means as planned.
     script_times: (Option<Time>, Option<Time>),
     pub(super) over: bool,
@@ -81,12 +85,23 @@ pub(super) struct Planned {
     pub(super) hosts: Vec<HostId>,
 }
 
+impl Planned {
+    const fn severity_of_change(&self) -> Severity {
+        if self.fault.what.is_outage() { Severity::Severe } else { self.severity }
+    }
+}
+
 /// All faults of a run, by number.
 #[derive(Clone, Debug)]
 pub(crate) struct Faults {
     seed: u64,
     pub(super) planned: Vec<Planned>,
-    active: usize,
+    /// The number of active faults of each severity.
+    active: [usize; 3],
+    /// What the latest start or end of a fault can explain.
+    last_change: Severity,
+    /// The earliest time at which another fault can count as brief.
+    next_brief: Time,
     /// Hosts whose processes wait for a crash point.
     doomed: Vec<Doomed>,
     /// Hosts whose writes and replies may lead to a crash.
@@ -101,7 +116,9 @@ impl Faults {
         Faults {
             seed,
             planned: Vec::new(),
-            active: 0,
+            active: [0; 3],
+            last_change: Severity::Severe,
+            next_brief: Time::ZERO,
             doomed: Vec::new(),
             targets: BTreeMap::new(),
             retired: Vec::new(),
@@ -126,6 +143,7 @@ impl Faults {
             undo,
             struck,
             begun: false,
+            severity: Severity::Severe,
             script_times: (None, None),
             over: false,
             fired: false,
@@ -144,7 +162,39 @@ impl Faults {
     }
 
     pub(crate) const fn are_over(&self) -> bool {
-        self.active == 0
+        matches!(self.active, [0, 0, 0])
+    }
+
+    /// What the active faults can explain.
+    pub(crate) const fn severity(&self) -> Severity {
+        match self.active {
+            [_, 0, 0] => Severity::Negligible,
+            [_, _, 0] => Severity::Lossy,
+            _ => Severity::Severe,
+        }
+    }
+
+    /// What the start or end of a fault that watchers are observing can explain.
+    pub(crate) const fn last_change(&self) -> Severity {
+        self.last_change
+    }
+
+    /// Rates a fault that is about to begin.
+    fn rate(&mut self, number: usize, now: Time, probe_timeout: Duration) -> Severity {
+        let (fault, limit) = (&self.planned[number].fault, probe_timeout / DELAY_DIVISOR);
+        if fault.what.is_outage() {
+            return Severity::Negligible;
+        }
+        let mut severity = fault.what.severity(limit);
+        if let Some(lasts) = fault.lasts.filter(|lasts| *lasts <= limit && now >= self.next_brief)
+            && fault.what.severity_if_brief() < severity
+        {
+            (severity, self.next_brief) = (fault.what.severity_if_brief(), now + lasts * DUTY_DIVISOR);
+        }
+        let is_small = |it: &&Planned| it.begun && !it.over && it.severity_of_change() < Severity::Severe;
+        let has_room =
+            severity < Severity::Severe && self.planned.iter().filter(is_small).count() < SMALL_FAULTS_MAX;
+        if has_room { severity } else { Severity::Severe }
     }
 
     /// All faults, with the times and RNG streams that a script needs to reproduce them.
@@ -158,10 +208,10 @@ impl Faults {
         })
     }
 
-    /// The active faults, with their targets resolved.
-    pub(crate) fn under_way(&self) -> impl Iterator<Item = &FaultKind> {
-        let planned = self.planned.iter().filter(|planned| planned.begun && !planned.over);
-        planned.map(|planned| &planned.struck)
+    /// The active faults of at least this severity, with their targets resolved.
+    pub(crate) fn under_way(&self, least: Severity) -> impl Iterator<Item = &FaultKind> {
+        let active = self.planned.iter().filter(|planned| planned.begun && !planned.over);
+        active.filter(move |planned| planned.severity_of_change() >= least).map(|planned| &planned.struck)
     }
 
     /// The number of a fault's random stream.
@@ -178,23 +228,25 @@ impl Faults {
         self.draw(number).part(PICKS)
     }
 
-    /// Starts a fault among `n` hosts, unless it has ended. Returns it with resolved targets, and its duration.
-    pub(crate) fn begin(
+    /// Starts a fault, unless it has ended. Returns it with resolved targets, and its duration.
+    pub(crate) fn begin<R>(
         &mut self,
         number: usize,
-        n: usize,
+        hosts: &[Host<R>],
         net: &Net,
         script_time: Time,
     ) -> Option<(FaultKind, Option<Duration>)> {
-        let mut picks = self.picks(number);
-        let planned = &mut self.planned[number];
-        if planned.over {
+        if self.planned[number].over {
             return None;
         }
-        planned.begun = true;
+        let probe_timeout = hosts.iter().map(|host| host.config.probe.timeout).min().unwrap_or_default();
+        let (severity, mut picks) = (self.rate(number, script_time, probe_timeout), self.picks(number));
+        let planned = &mut self.planned[number];
+        (planned.begun, planned.severity) = (true, severity);
         planned.script_times.0 = Some(script_time);
-        self.active += 1;
-        planned.struck = planned.fault.what.struck(n, net, &mut picks);
+        self.active[severity as usize] += 1;
+        self.last_change = planned.severity_of_change();
+        planned.struck = planned.fault.what.struck(hosts.len(), net, &mut picks);
         Some((planned.struck.clone(), planned.fault.lasts))
     }
 
@@ -214,8 +266,9 @@ impl Faults {
                 planned.script_times.1 =
                     Some(if thaws { clock.time(now) } else { clock.time_after_hosts(now) });
             }
-            self.active -= 1;
+            self.active[planned.severity as usize] -= 1;
         }
+        self.last_change = if planned.begun { planned.severity_of_change() } else { Severity::Negligible };
         self.doomed.retain(|doomed| doomed.fault != number);
         Some(planned.struck.clone())
     }

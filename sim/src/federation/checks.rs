@@ -17,12 +17,12 @@ use crate::net::HostId;
 use crate::watch::{Observation, Violation};
 use crate::world::World;
 
-const LOCAL: &str = "D1 home undisturbed";
-const FAILOVER: &str = "D2 fail-over";
-const SPEED: &str = "D3 speed";
-const HEAL: &str = "D4 heal";
-const CLOSED: &str = "D5 closed border";
-const ONE_NAME: &str = "D6 one name";
+const LOCAL: &str = invariant!(D1);
+const FAILOVER: &str = invariant!(D2);
+const SPEED: &str = invariant!(D3);
+const HEAL: &str = invariant!(D4);
+const CLOSED: &str = invariant!(D5);
+const ONE_NAME: &str = invariant!(D6);
 
 /// Time limit for agents to rediscover a datacenter after an outage. The other bounds apply only after this time.
 pub(super) const SETTLE: Duration = Duration::from_secs(30);

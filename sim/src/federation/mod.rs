@@ -19,25 +19,11 @@
 //!
 //! # Invariants
 //!
+//! D1 to D6 are in the [table of invariants](crate::check).
+//!
 //! The time limits for remote requests apply only if, for the last 30 s, the WAN link has been up and at least one
 //! gateway has been running on each side. While the link drops packets, the simulator measures the response times but
 //! does not enforce the limits.
-//!
-//! * **`D1 home undisturbed`: WAN problems do not affect the local datacenter.** No running member is declared failed
-//!   in its own cluster. A local request takes at most three LAN round trips.
-//! * **`D2 fail-over`: requests fail over to the remaining gateways.** While some, but not all, of a datacenter's
-//!   gateways are down, every request gets a response within 2 s.
-//! * **`D3 speed`: remote requests are fast.** An uncached request takes at most three WAN round trips, and a repeated
-//!   request returns immediately. The last known response remains available while the link is cut. A change reaches a
-//!   blocking query within two round trips plus 100 ms.
-//! * **`D4 heal`: agents recover after a WAN outage.** Within 30 s after the link is restored, every agent has a route
-//!   to the remote datacenter and has received the changes that it missed.
-//! * **`D5 closed border`: only gateways with the right key use the WAN.** A gateway with a different WAN key never
-//!   joins the WAN pool and never answers a request. LAN nodes send traffic only to their own cluster.
-//! * **`D6 one name`: only one cluster answers for a datacenter name.** If several clusters have the same name, a
-//!   cluster answers requests only if it has more than half of all the gateways that use the name. A gateway never
-//!   routes requests for its own datacenter's name over the WAN. The `strangers` function, which detects duplicate
-//!   datacenter names, reports all gateways of the other clusters with that name, and no other gateways.
 //!
 //! The 2 s limit of D2 assumes round trips of up to 200 ms. An agent waits up to 1.2 s for a gateway to respond before
 //! it tries other gateways. The retried request then takes three round trips, which together take at most 0.6 s.

@@ -56,6 +56,11 @@ impl Clock {
         self.grain.is_zero() && self.late.is_none() && self.behind <= self.ran(now)
     }
 
+    /// How late a timer may fire now.
+    pub(crate) fn timer_error(&self) -> Duration {
+        self.grain.saturating_add(self.late.as_ref().map(|(_, most)| *most).unwrap_or_default())
+    }
+
     /// Returns the host's wall-clock time at the world time `now`, as a duration since the start of the run.
     #[must_use]
     pub fn time_of_day(&self, now: Time) -> Duration {

@@ -350,6 +350,21 @@ impl<R> Host<R> {
         self.clock_wrong_until.is_some_and(|until| until >= time)
     }
 
+    /// How much faults and a slow machine may have delayed the process's timers since `since`.
+    pub(crate) fn time_lost(&self, since: Time, now: Time) -> Duration {
+        self.stalls.time_lost(since, now).saturating_add(self.timer_delay())
+    }
+
+    /// How late a deadline may be because of inexact timers. Some deadlines take two timers in a row.
+    pub(crate) fn timer_delay(&self) -> Duration {
+        self.clock.timer_error().saturating_mul(2)
+    }
+
+    /// Whether a stall that had not ended before `since` was long enough to make the process miss a probe.
+    pub(crate) fn has_stalled_since(&self, since: Time, now: Time) -> bool {
+        self.stalls.longest(since, now) >= self.config.probe.timeout / 2
+    }
+
     /// Changes the numbers of active faults that freeze the process and that block its I/O.
     pub(crate) fn stall(&mut self, now: Time, frozen: i32, blocked: i32) {
         self.frozen = self.frozen.wrapping_add_signed(frozen);

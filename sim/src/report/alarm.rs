@@ -2,13 +2,14 @@
 //!
 //! A member is declared failed because a probe failed and it did not refute the suspicion in time. An event is
 //! therefore classified by the entire time since that probe began. It is a false positive (FP) if the member was
-//! running, reachable and not hampered (frozen, blocked or slowed) throughout.
+//! running and reachable throughout, and never stalled for half of the probe timeout.
 
 use std::collections::BTreeMap;
 
 use tidings_core::{Cause, Decision, Incarnation, Node, State, Time};
 
 use super::names::Names;
+use crate::machine::host::Host;
 use crate::net::{HostId, Transport};
 use crate::rider::Rider;
 use crate::world::World;
@@ -21,7 +22,8 @@ pub enum Alarm {
     /// A true positive: the member reported as failed really was down, although it may have restarted before the
     /// report.
     True,
-    /// The member reported as failed was running, but an injected fault had frozen it, slowed it or blocked its I/O.
+    /// The member reported as failed was running, but an injected fault had frozen it, slowed it or blocked its I/O
+    /// for at least half of the probe timeout.
     Anomalous,
     /// The member reported as failed was running, but a network fault made it unreachable from the reporting node or
     /// from another node that pinged it.
@@ -77,8 +79,6 @@ pub struct FailureEvent {
 /// Tracks what is needed to classify failure events.
 #[derive(Debug, Default)]
 pub(crate) struct AlarmClassifier {
-    /// A slow or frozen member is not excused unless it has stalled for half of the probe timeout.
-    ignores_short_stalls: bool,
     /// When each host's last probe began.
     probing: Vec<Time>,
     /// Start time of the probe that first accused each host at each incarnation.
@@ -90,10 +90,6 @@ pub(crate) struct AlarmClassifier {
 }
 
 impl AlarmClassifier {
-    pub(crate) fn ignoring_short_stalls() -> Self {
-        AlarmClassifier { ignores_short_stalls: true, ..Self::default() }
-    }
-
     pub(crate) fn on_start(&mut self, now: Time, host: HostId) {
         *entry(&mut self.began, host) = Some(now);
     }
@@ -165,14 +161,15 @@ impl AlarmClassifier {
         // So is one that has left, which looks like a failure if its last message overtakes its intent to leave.
         let has_left = |node: &Node| node.members().get(about).is_some_and(|it| it.state() == State::Left);
         let runs = machine.node().is_some_and(|node| !has_left(node)) && machine.name() == about;
-        let is_stall_long = || machine.stalls.longest(since, now) >= reporter.config().probe.timeout / 2;
+        let has_stalled =
+            |host: &Host<R>| host.was_hampered_since(since) && host.has_stalled_since(since, now);
         let alarm = if !runs || later(&self.began, subject) {
             Alarm::True
-        } else if machine.was_hampered_since(since) && (!self.ignores_short_stalls || is_stall_long()) {
+        } else if has_stalled(machine) {
             Alarm::Anomalous
         } else if apart(world, by, subject) || later(&self.cut, subject) {
             Alarm::CutOff
-        } else if reporter.was_hampered_since(since) || reporter.had_wrong_clock_since(since) {
+        } else if has_stalled(reporter) || reporter.had_wrong_clock_since(since) {
             Alarm::False
         } else {
             Alarm::FalseByHealthy

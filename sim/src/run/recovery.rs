@@ -1,5 +1,6 @@
 //! The phases of a run: the faults, the recovery, and the checks of the idle cluster.
 
+use std::cell::LazyCell;
 use std::time::Duration;
 
 use tidings_core::{Config, State, Status, Time};
@@ -71,6 +72,7 @@ pub(crate) fn await_members<R: Rider>(
     match healed.converge(cluster, script) {
         // Riders that keep changing their members' tags never let them agree, which is not the protocol's fault.
         Err(_) if cluster.violations().is_empty() && cluster.riders.intervened_at > Some(start + GRACE) => {
+            cluster.exercised.excuse(invariant!(L2), 1);
             Ok(())
         }
         result => result.map(drop),
@@ -87,7 +89,10 @@ fn recover<R: Rider>(cluster: &mut Cluster<R>, script: &Script) -> Result<Recove
     healed.core = end_fault_phase(cluster, script);
     let recovery = healed.converge(cluster, script)?;
     let agreed = healed.agreed.unwrap_or(cluster.now());
-    if !healed.tainted {
+    if healed.is_tainted(cluster) {
+        let relaxed = [invariant!(L2), invariant!(L6), invariant!(L13), invariant!(R11)];
+        relaxed.into_iter().for_each(|invariant| cluster.exercised.excuse(invariant, 1));
+    } else {
         let living = healed.living(cluster);
         former_members::agree(cluster, &living)?;
     }
@@ -98,6 +103,7 @@ fn recover<R: Rider>(cluster: &mut Cluster<R>, script: &Script) -> Result<Recove
         if !is_busy || cluster.violations().contains(&violation) {
             return Err(violation);
         }
+        cluster.exercised.excuse(invariant!(L5), 1);
     }
     Ok(Recovery { healed_after: fault_over.map(|over| agreed.since(start + over)), ..recovery })
 }
@@ -132,7 +138,8 @@ fn exhaustion<R: Rider>(cluster: &Cluster<R>) -> Duration {
 /// The hosts that must converge: the script's core if it has one, and otherwise all hosts.
 struct Healed {
     core: Option<Vec<HostId>>,
-    tainted: bool,
+    /// The script's faults that forge or damage packets.
+    lying_faults: Vec<usize>,
     /// Whether the hosts joined through several seed hosts that do not know about each other.
     apart: bool,
     /// Whether the hosts must also agree on the catalog, if they have one.
@@ -144,7 +151,15 @@ struct Healed {
 impl Healed {
     fn of(script: &Script) -> Healed {
         let apart = !script.converged && script.seeds > 1;
-        Healed { core: None, tainted: script.has_lies(), apart, has_catalog: true, agreed: None }
+        let lying_faults =
+            (0..script.fault.len()).filter(|it| script.fault[*it].what.group().lies()).collect();
+        Healed { core: None, lying_faults, apart, has_catalog: true, agreed: None }
+    }
+
+    /// Whether a packet has been forged or damaged.
+    fn is_tainted<R: Rider>(&self, cluster: &Cluster<R>) -> bool {
+        let fired = LazyCell::new(|| cluster.faults_fired());
+        self.lying_faults.iter().any(|number| fired[*number])
     }
 
     /// The hosts that must converge and are running.
@@ -236,7 +251,11 @@ impl Healed {
             // That is no fault of the protocol, and random scripts can cause it.
             return Ok(());
         }
-        if self.tainted { cluster.agreement_among_lies(&living) } else { cluster.agreement_among(&living) }
+        if self.is_tainted(cluster) {
+            cluster.agreement_among_lies(&living)
+        } else {
+            cluster.agreement_among(&living)
+        }
     }
 
     /// Runs for `time`, and records when the hosts first agree.
@@ -304,7 +323,8 @@ impl Healed {
         }
         // A TTL may have just expired, and the update may still be spreading.
         self.agree(cluster, cluster.now() + SETTLE, SETTLE)?;
-        quiescence::last(cluster, &living, self.tainted)
+        let is_tainted = self.is_tainted(cluster);
+        quiescence::last(cluster, &living, is_tainted)
     }
 }
 

@@ -327,6 +327,18 @@ fn fault_name(fault: &FaultKind) -> String {
     }
 }
 
+/// Writes a wrapped list, unless it is empty.
+fn write_list(f: &mut fmt::Formatter<'_>, title: &str, items: impl Iterator<Item = String>) -> fmt::Result {
+    let mut line = title.to_owned();
+    for item in items {
+        if line.len() + item.len() + 2 > WIDTH {
+            writeln!(f, "{}", std::mem::replace(&mut line, " ".into()))?;
+        }
+        line += &format!(" {item},");
+    }
+    line.strip_suffix(',').map_or(Ok(()), |line| writeln!(f, "{line}"))
+}
+
 impl fmt::Display for Summary<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let share = |count: usize| format!("in {count} of {} seeds", self.seeds);
@@ -359,17 +371,14 @@ impl fmt::Display for Summary<'_> {
                 met.describe_excused()
             )?;
         }
-        if !self.random.is_empty() {
-            let mut line = "random faults (fired/generated):".to_owned();
-            for (name, (fired, generated)) in &self.random {
-                let item = format!(" {name} {fired}/{generated},");
-                if line.len() + item.len() > WIDTH {
-                    writeln!(f, "{}", std::mem::replace(&mut line, " ".into()))?;
-                }
-                line += &item;
-            }
-            writeln!(f, "{}", line.trim_end_matches(','))?;
-        }
+        let random =
+            self.random.iter().map(|(name, (fired, generated))| format!("{name} {fired}/{generated}"));
+        write_list(f, "random faults (fired/generated):", random)?;
+        write_list(
+            f,
+            "excused checks:",
+            self.invariants.excused().map(|(id, count)| format!("{id} {count}")),
+        )?;
         if self.needed_operator > 0 {
             writeln!(
                 f,

@@ -7,6 +7,8 @@ use tidings_core::Time;
 use super::describe::DECISIONS;
 use super::{Line, VIOLATION};
 use crate::decode::Decoded;
+use crate::invariant::NAMES;
+use crate::watch::Exercised;
 
 /// Kinds of lines other than decisions and datagrams.
 const HAPPENINGS: [&str; 12] = [
@@ -26,7 +28,7 @@ const HAPPENINGS: [&str; 12] = [
 /// Kinds of lines about datagrams.
 const DATAGRAMS: [&str; 3] = ["sent", "received", "lost"];
 /// For each invariant, the kinds of lines and the kinds of messages that are relevant to it.
-const INVARIANTS: [(&str, &[&str], &[&str]); 39] = [
+const INVARIANTS: [(&str, &[&str], &[&str]); 49] = [
     ("M1", &["state", "refuted"], &["alive", "suspect", "dead"]),
     ("M2", &["state", "refuted"], &["alive", "suspect", "dead"]),
     ("M3", &["state"], &["alive", "suspect", "dead"]),
@@ -47,6 +49,10 @@ const INVARIANTS: [(&str, &[&str], &[&str]); 39] = [
         &["state", "status", "member-join", "member-leave", "member-failed", "member-update", "member-reap"],
         &[],
     ),
+    ("M18", &["sent"], &[]),
+    ("M19", &["sent"], &[]),
+    ("M20", &["started", "ended", "state", "stream"], &["alive"]),
+    ("M21", &["state", "suspicion", "suspicion-over", "probe-ended"], &[]),
     ("S1", &["status", "user-event", "query"], &[]),
     ("S2", &["user-event"], &["user-event"]),
     ("S3", &["user-event"], &["user-event"]),
@@ -54,6 +60,7 @@ const INVARIANTS: [(&str, &[&str], &[&str]); 39] = [
     ("S5", &["status"], &["join-intent", "leave-intent"]),
     ("S6", &["user-event", "query"], &["user-event", "query"]),
     ("S7", &["member-update", "member-join"], &["alive"]),
+    ("S8", &["started", "user-event", "stream"], &["user-event"]),
     ("S9", &["status", "forgotten", "member-reap"], &[]),
     ("R1", &["record-written"], &["registry"]),
     ("R2", &["record-written"], &["registry"]),
@@ -66,9 +73,14 @@ const INVARIANTS: [(&str, &[&str], &[&str]); 39] = [
     ("R9", &["record-written"], &[]),
     ("R10", &["record-written"], &[]),
     ("R11", &["record-written", "status"], &["registry"]),
+    ("R12", &["record-written", "status"], &["registry", "leave-intent"]),
+    ("R13", &["record-written", "started", "ended"], &["registry"]),
+    ("R14", &["record-written", "started", "ended"], &["registry"]),
     ("R15", &["record-written"], &["registry"]),
     ("R16", &["record-written"], &["registry"]),
     ("R17", &["record-written"], &["registry"]),
+    ("L10", &["sent", "received", "lost"], &[]),
+    ("L25", &["fault", "received", "lost"], &[]),
     ("L", &["state", "status", "refuted", "awareness", "started", "ended", "user-event"], &[]),
 ];
 
@@ -171,12 +183,12 @@ impl Filter {
         let mut choices = vec![Choice { kinds, messages }];
         if let Some(name) = invariant {
             let id = name.split(' ').next().unwrap_or_default();
-            let liveness = (1..=9).chain(13..=24).any(|number| id == format!("L{number}"));
+            let liveness = id.starts_with('L') && NAMES.iter().any(|it| it.split(' ').next() == Some(id));
             let fits = |known: &str| id == known || known == "L" && liveness;
             let Some((_, sorts, messages)) = INVARIANTS.iter().find(|(known, ..)| fits(known)) else {
                 return Err(format!(
-                    "cannot filter by invariant `{name}`; valid values: M1 to M16, S1 to S7, S9, R1 to R11, \
-                     R15 to R17, L1 to L9, L13 to L24"
+                    "cannot filter by invariant `{name}`; valid values: {}, except M17",
+                    Exercised::default().complement()
                 ));
             };
             choices.push(Choice { kinds: owned(sorts), messages: owned(messages) });
@@ -276,6 +288,11 @@ mod tests {
 
     #[test]
     fn sorts_of_invariants_exist() {
+        for name in
+            NAMES.into_iter().filter(|name| !["", invariant!(M17)].contains(name) && !name.starts_with('D'))
+        {
+            filter(&[], &[], &[], Some(name));
+        }
         for (name, sorts, messages) in INVARIANTS {
             assert!(!sorts.is_empty(), "{name}");
             for sort in sorts {

@@ -12,10 +12,10 @@ use super::{Start, World};
 use crate::events::schedule::SimEvent;
 use crate::events::ties::Cause;
 use crate::faults::{
-    Core, Effect, Fault, FaultKind, Injector, MISSING_SEED, Replacement, is_stranger, stranger_name,
+    Core, Effect, Fault, FaultKind, Injector, MISSING_SEED, Replacement, Severity, is_stranger, stranger_name,
 };
 use crate::machine::host::{HostInput, Machine};
-use crate::net::{HostId, address};
+use crate::net::{HostId, LostTo, address};
 use crate::registry::CheckLuck;
 use crate::rider::Rider;
 use crate::selector::Selector;
@@ -59,13 +59,34 @@ impl<R: Rider> World<R> {
 
     /// Iterates over the active faults, with random host selections replaced by the hosts that were chosen.
     pub fn faults_under_way(&self) -> impl Iterator<Item = &FaultKind> {
-        self.faults.under_way()
+        self.faults.under_way(Severity::Negligible)
     }
 
     /// Returns whether no fault is active. The cluster may still be recovering.
     #[must_use]
     pub const fn is_peaceful(&self) -> bool {
         self.faults.are_over()
+    }
+
+    /// The active faults, except for the negligible ones.
+    pub(crate) fn significant_faults(&self) -> impl Iterator<Item = &FaultKind> {
+        self.faults.under_way(Severity::Lossy)
+    }
+
+    /// What the active faults can explain.
+    pub(crate) const fn severity(&self) -> Severity {
+        self.faults.severity()
+    }
+
+    /// What an observed fault or loss can explain.
+    #[inline]
+    pub(crate) const fn severity_of(&self, observed: &Observation<'_>) -> Severity {
+        match observed {
+            Observation::Fault { .. } => self.faults.last_change(),
+            Observation::Lost { why: LostTo::NoAddress | LostTo::NoProcess, .. } => Severity::Negligible,
+            Observation::Lost { .. } => Severity::Lossy,
+            _ => Severity::Negligible,
+        }
     }
 
     /// Ends all active faults and cancels future ones, so that the cluster can recover.
@@ -103,7 +124,7 @@ impl<R: Rider> World<R> {
 
     pub(super) fn start_fault(&mut self, number: usize) {
         let script_time = self.script_clock.time_after_hosts(self.now());
-        let Some((what, lasts)) = self.faults.begin(number, self.hosts.len(), &self.traffic.net, script_time)
+        let Some((what, lasts)) = self.faults.begin(number, &self.hosts, &self.traffic.net, script_time)
         else {
             return;
         };

@@ -38,7 +38,7 @@ impl<R: Rider> World<R> {
         }
         if machine.must_wait(now, &input) {
             if let Some(dropped) = machine.wait(input) {
-                machine.stalls.add(now, Duration::MAX);
+                machine.stalls.add_wait(now, Duration::MAX);
                 self.lose_arrived(host, &dropped, LostTo::SocketBuffer);
             }
         } else {
@@ -165,7 +165,8 @@ impl<R: Rider> World<R> {
         if machine.machine.service > Duration::ZERO {
             machine.busy_until = now + machine.machine.service;
             let wait = machine.machine.service.saturating_mul(machine.backlog() as u32 + 1);
-            machine.stalls.add(now, wait);
+            machine.stalls.add_wait(now, wait);
+            machine.stalls.add_delay(now, machine.machine.service);
             self.resume_when_idle(host);
         }
         self.arm(host);

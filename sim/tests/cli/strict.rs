@@ -137,6 +137,24 @@ fn the_summary_counts_what_faults_have_excused() {
     for part in ["excused failures of stalled or cut-off members: 2", "never checked: n3 (2 of 2 seeds)"] {
         assert!(summary.contains(part), "{summary}");
     }
+    for (fault, is_excused) in
+        [("loss.rate = 0.5", true), ("slow-cpu = { members = 'all', service = '1us' }", false)]
+    {
+        let lines = format!("members = 4; time = '1m'; converged = false; [[fault]]; at = '0s'; do.{fault}");
+        let path = file("excused.toml", &lines.replace("; ", "\n"));
+        let summary = text(&sim(&["run", path.to_str().unwrap()]).stderr);
+        let line = summary.lines().find(|line| line.starts_with("excused checks:"));
+        assert_eq!(line.is_some_and(|line| line.contains(" L9 ")), is_excused, "{summary}");
+    }
+}
+
+#[test]
+fn the_summary_names_a_running_observer_that_was_frozen_throughout() {
+    let lines = "members = 4; time = '30s'; [[fault]]; at = '1s'; do.freeze.members = [3]; \
+                 [[expect]]; at = '2s'; for = '5s'; never.membership = { members = [0], status = 'failed' }";
+    let path = file("frozen-observer.toml", &lines.replace("; ", "\n"));
+    let summary = text(&sim(&["run", path.to_str().unwrap()]).stderr);
+    assert!(summary.contains("never checked: n3 (1 of 1 seeds)"), "{summary}");
 }
 
 #[test]

@@ -121,7 +121,7 @@ fn impossible_traces_are_refused_with_what_is_allowed() {
     for (args, part) in [
         (vec!["--kind", "stat"], "valid values: probe-started"),
         (vec!["--message", "pong"], "valid values: ping, indirect-ping"),
-        (vec!["--invariant", "M99"], "valid values: M1 to M16, S1 to S7, S9, R1 to R11"),
+        (vec!["--invariant", "M99"], "valid values: M1-M21 S1-S9 L1-L25 R1-R17, except M17"),
         (vec!["--from", "9s", "--to", "3s"], "--to 3s is earlier than --from 9s"),
         (vec!["--diff", "/nonexistent.toml"], "/nonexistent.toml"),
         (vec!["--diff", broken], "line 2"),

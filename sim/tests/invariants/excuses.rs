@@ -18,26 +18,32 @@ fn look(history: &mut History) -> Option<String> {
 }
 
 #[test]
-fn who_was_slow_once_is_in_time_again() {
+fn a_host_may_be_late_by_the_time_that_it_has_lost() {
     let all = || Pick::All;
+    let local = |history: &History| history.cluster.host(0).clock().local(history.cluster.now());
     for trouble in [
         FaultKind::Freeze { members: all() },
         FaultKind::Suspend { members: all() },
         FaultKind::SlowCpu { members: all(), service: secs(1), queue_bytes: None },
         FaultKind::CoarseTimers { members: all(), grain: secs(1) },
-        FaultKind::ClockDrift { members: all(), ppm: 1000 },
         FaultKind::ClockJump { members: all(), by: secs(1) },
     ] {
-        for (before, excused) in [(5, false), (30, true)] {
+        // The suspicion should end after 24 s. The fault takes at least 1 s from the host, and at most 4 s.
+        for (is_during, millis, excused) in
+            [(false, 24_500, false), (true, 24_500, true), (true, 32_000, false)]
+        {
             let mut history = History::new();
-            if !excused {
-                history.cluster.trouble(secs(3), trouble.clone()).run(secs(before));
+            if !is_during {
+                history.cluster.trouble(secs(3), trouble.clone()).run(secs(5));
             }
+            let start = local(&history);
             assert_eq!(history.suspicion("n1", 0, 24), None);
-            if excused {
+            if is_during {
                 history.cluster.trouble(secs(3), trouble.clone());
             }
-            history.cluster.run(secs(30));
+            while local(&history) < start + Duration::from_millis(millis) {
+                history.cluster.run(Duration::from_millis(100));
+            }
             let found = history.state(Cause::Timer, Some(State::Suspect), State::Dead);
             assert_eq!(found.is_none(), excused, "{trouble}: {found:?}");
             assert!(found.is_none_or(|found| found.contains("M7 suspicion window")));

@@ -44,13 +44,13 @@ fn a_doubt_about_a_dead_member_or_a_member_cut_off_is_none() {
 fn those_who_hold_each_other_dead_must_find_each_other() {
     for (one, other) in [(vec![0], vec![1, 2, 3]), (vec![0, 1], vec![2, 3])] {
         let mut history = History::of(Cluster::lan(4).start());
-        history.cluster.loss(0.0);
+        history.cluster.loss(1.0);
         for (at, of) in one.iter().flat_map(|a| other.iter().map(move |b| (*a, *b))) {
             assert_eq!(history.state_at(at, of, State::Suspect, State::Dead), None);
             assert_eq!(history.state_at(of, at, State::Suspect, State::Dead), None);
         }
         history.cluster.heal();
-        let what = FaultKind::Loss { rate: 0.0, links: LinkPick::default() };
+        let what = FaultKind::Loss { rate: 1.0, links: LinkPick::default() };
         assert_eq!(history.feed(&Observation::Fault { begins: false, what: &what, lasts: None }), None);
         assert_eq!(history.after(secs(100)), None, "there is still time");
         assert_finds(history.after(secs(2000)), &["L3 heal", "still considers that member failed"]);

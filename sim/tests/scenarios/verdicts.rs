@@ -2,7 +2,10 @@
 
 use quickcheck::{Arbitrary, Gen};
 use quickcheck_macros::quickcheck;
+use tidings_core::Time;
+use tidings_core::testing::bugs::Bug;
 use tidings_sim::Scenario;
+use tidings_sim::run::run_for;
 
 use super::unmet;
 
@@ -142,6 +145,40 @@ fn no_kind_of_fault_excuses_a_missed_deadline_or_a_false_failure() {
     }
 }
 
+/// The invariant must find the bug while the fault still lasts, and must not accuse a correct cluster.
+#[test]
+fn a_negligible_fault_hides_no_bug_from_an_invariant() {
+    let crash = "{ at = '2s', do.power-loss = { members = [3] } },";
+    for (bug, invariant, rest, cause) in [
+        (Bug::NeverBuries, "L1 completeness", "", crash),
+        (Bug::DoubtsForLong, "M7 suspicion window", "", crash),
+        (Bug::GivesUpTheLost, "L3 heal", "", "{ at = '2s', for = '80s', do.partition.shape.apart = [3] },"),
+        (
+            Bug::NeverYields,
+            "M15 conflict",
+            "work = [{ at = '15s', do.double = { members = [1], via = [0] } }]",
+            "",
+        ),
+    ] {
+        for (seed, fault) in (0..).zip(NEGLIGIBLE) {
+            // Only the vote depends on single datagrams.
+            if bug == Bug::NeverYields && ["loss", "burst", "truncate"].iter().any(|it| fault.contains(it)) {
+                continue;
+            }
+            let fault = format!("{{ at = '10s', {} }}", fault.replace('M', "'all'"));
+            let text = format!("members = 5\ntime = '5m'\n{rest}\nfault = [{cause} {fault}]");
+            let mut scenario = Scenario::parse(&text).unwrap();
+            assert_eq!(scenario.run(seed).violation, None, "seed {seed}:\n{text}");
+            scenario.script.config.bugs = vec![bug];
+            let found = run_for(&scenario.script, seed, invariant);
+            assert!(
+                found.is_some_and(|it| it.at < Time::ZERO + scenario.script.time),
+                "{bug:?}, seed {seed}:\n{text}"
+            );
+        }
+    }
+}
+
 #[test]
 fn an_observer_is_checked_after_a_long_fault_unless_that_explains_its_miss() {
     let event = "at = '11s', within = '5s', eventually.event = { name = 'x' }";
@@ -204,11 +241,19 @@ fn a_slow_host_works_off_its_queue_after_its_io_was_blocked() {
 
 #[test]
 fn always_fails_if_its_observers_stay_frozen() {
-    for (lasts, should_fail) in [("900ms", false), ("1100ms", true), ("1m", true)] {
+    for (fault, should_fail) in [
+        ("for = '900ms', do.freeze.members = [0, 2]", false),
+        ("for = '1100ms', do.freeze.members = [0, 2]", true),
+        ("do.freeze.members = [0, 2]", true),
+        ("do.freeze.members = [0]", false),
+        ("do.pauses = { members = [0, 2], on = '900ms', off = '1ms' }", false),
+        ("do.pauses = { members = [0, 2], on = '1100ms', off = '1ms' }", true),
+        ("do.naps = { members = [0, 2], on = '1h', off = '100ms' }", true),
+    ] {
         let text = format!(
-            "members = 3\ntime = '9s'\nfault = [{{ at = '1s', for = '{lasts}', do.freeze.members = [0] }}]\n\
-             expect = [{{ for = '5s', seen_by = [0], always.membership = {{ members = [1], status = 'alive' }} }}]"
+            "members = 3\ntime = '9s'\nfault = [{{ at = '1s', {fault} }}]\n\
+             expect = [{{ for = '4s', seen_by = [0, 2], always.membership = {{ members = [1], status = 'alive' }} }}]"
         );
-        assert_eq!(unmet(&text, 1).is_some(), should_fail, "{lasts}");
+        assert_eq!(unmet(&text, 1).is_some(), should_fail, "{fault}");
     }
 }

@@ -45,7 +45,14 @@ impl Firewalls {
                 }
             }
             Observation::Fault { begins: false, what: FaultKind::Freeze { .. }, .. } => {}
-            Observation::Fault { .. } | Observation::Started | Observation::Stopped => self.paused = None,
+            // The receive buffer of the paused host may overflow.
+            Observation::Lost { to, .. } if self.paused.is_some_and(|(host, _)| *to == Some(host)) => {}
+            Observation::Fault { .. }
+            | Observation::Lost { .. }
+            | Observation::Started
+            | Observation::Stopped => {
+                cx.exercised.excuse(invariant!(M21), self.paused.take().iter().len());
+            }
             Observation::Output(Output::Trace(trace)) => {
                 let Decision::State { member, after, .. } = &trace.decision else { return None };
                 if let (Some((host, since)), State::Dead) = (self.paused, after)
@@ -71,7 +78,7 @@ impl Firewalls {
     fn must_know_firewall<R: Rider>(&self, world: &World<R>, victim: HostId) -> bool {
         let (living, calm) = (world.living(), world.now().since(self.disturbed));
         // The pause itself is already active, so exactly one fault other than `Reject` is expected.
-        let others = world.faults_under_way().filter(|fault| !matches!(fault, FaultKind::Reject { .. }));
+        let others = world.significant_faults().filter(|fault| !matches!(fault, FaultKind::Reject { .. }));
         let has_tested = |host: &HostId| {
             let (machine, config) = (world.host(*host), world.host(*host).config());
             let test_time =

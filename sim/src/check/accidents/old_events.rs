@@ -33,6 +33,8 @@ struct Peer {
     host: HostId,
     life: u32,
     event_clock: u64,
+    /// The process may have seen the stream only after the peer had sent its state.
+    is_late: bool,
 }
 
 impl OldEvents {
@@ -78,9 +80,9 @@ impl OldEvents {
             return;
         };
         if metrics.push_pulls > 0 {
-            // A slow process may not see the stream until after the peer has sent its state.
             let is_reliable = |peer: &Peer| {
-                world.host(peer.host).life() == peer.life && !machine.was_hampered_since(new.started)
+                world.host(peer.host).life() == peer.life
+                    && !world.exercised.excuses(invariant!(S8), peer.is_late)
             };
             self.floors.extend(new.last.filter(is_reliable).map(|peer| (host, peer.event_clock)));
             self.new.remove(&host);
@@ -95,7 +97,8 @@ impl OldEvents {
             Observation::Input(Input::Stream { id, event: StreamEvent::Accepted { from } }) => {
                 // A connection comes from an ephemeral port.
                 let addr = SocketAddr::new(from.ip(), machine.addr().port());
-                new.streams.extend(peer_at(world, addr).map(|peer| (*id, peer)));
+                let is_late = machine.stalls.longest(new.started, world.now()) > world.net().latency.delay(0);
+                new.streams.extend(peer_at(world, addr).map(|peer| (*id, Peer { is_late, ..peer })));
             }
             Observation::Output(Output::Stream { id, action: StreamAction::Connect { to } }) => {
                 new.streams.extend(peer_at(world, *to).map(|peer| (*id, peer)));
@@ -120,5 +123,5 @@ fn wants_replay(observed: &Observation<'_>) -> bool {
 fn peer_at<R: Rider>(world: &World<R>, addr: SocketAddr) -> Option<Peer> {
     let host = *world.net().addresses.get(&addr)?;
     let machine = world.host(host);
-    Some(Peer { host, life: machine.life(), event_clock: machine.node()?.clocks()[1] })
+    Some(Peer { host, life: machine.life(), event_clock: machine.node()?.clocks()[1], is_late: false })
 }

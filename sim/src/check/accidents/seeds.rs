@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use tidings_core::{Command, Decision, Event, Input, Output, Seeds, Time};
 
+use crate::check::bounds;
 use crate::check::context::CheckContext;
-use crate::check::liveness::{are_compatible, is_fault_free};
+use crate::check::liveness::{are_compatible, has_stalled_after};
+use crate::faults::Severity;
 use crate::net::HostId;
 use crate::rider::Rider;
 use crate::watch::{Observation, Violation, exercised};
@@ -22,8 +24,8 @@ const SLACK: Duration = Duration::from_millis(1);
 pub(super) struct RestartedSeeds {
     /// Restarted processes that have been alone since they started, with no fault since, keyed by name.
     alone: BTreeMap<String, HostId>,
-    /// For each process in `alone` that has been probed, the deadline for knowing a member.
-    due: BTreeMap<HostId, Time>,
+    /// For each process in `alone` that has been probed, who probed it first, and when.
+    due: BTreeMap<HostId, (HostId, Time)>,
 }
 
 impl RestartedSeeds {
@@ -33,8 +35,16 @@ impl RestartedSeeds {
         cx: CheckContext<'_>,
         observed: &Observation<'_>,
     ) -> Option<Violation> {
-        if let Some((&host, _)) = self.due.iter().find(|(_, due)| **due < world.now()) {
+        if let Some((&host, &(prober, probed))) =
+            self.due.iter().find(|(_, (_, at))| *at + REJOIN_TIME < world.now())
+        {
             self.due.remove(&host);
+            if [host, prober]
+                .iter()
+                .any(|it| cx.exercised.excuses(invariant!(L11), has_stalled_after(world, *it, probed)))
+            {
+                return None;
+            }
             let members = vec![world.host(host).name().to_owned()];
             let what = format!(
                 "a seed node restarted and was probed by a member, but did not rejoin the cluster within \
@@ -50,7 +60,8 @@ impl RestartedSeeds {
                 }
                 false
             }
-            Observation::Fault { .. } | Observation::Stopped => {
+            Observation::Fault { .. } | Observation::Lost { .. } | Observation::Stopped => {
+                cx.exercised.excuse(invariant!(L11), self.alone.len());
                 *self = Self::default();
                 false
             }
@@ -73,10 +84,12 @@ impl RestartedSeeds {
         let Some(&host) = self.alone.get(target) else { return };
         let (from, to) = (world.host(prober), world.host(host));
         let arrives = from.member(target).is_some_and(|member| member.addr() == to.addr());
-        let is_healthy = is_fault_free(world, to.config()) && !from.is_hampered() && !to.is_hampered();
-        if arrives && is_healthy && are_compatible(from.config(), to.config()) {
+        if arrives
+            && are_compatible(from.config(), to.config())
+            && bounds::apply(world, to.config(), invariant!(L11), Severity::Negligible)
+        {
             exercised!(world, L11);
-            self.due.entry(host).or_insert(world.now() + REJOIN_TIME);
+            self.due.entry(host).or_insert((prober, world.now()));
         }
     }
 }
@@ -129,7 +142,8 @@ impl Searches {
                     self.0.get_mut(&cx.host).filter(|it| it.seeds.addresses.first() == Some(host))?;
                 let (ended, pause) = search.pause.take()?;
                 let took = cx.local.since(ended);
-                let is_late = took > pause + pause / 8 + SLACK && cx.was_on_time(world.host(cx.host), took);
+                let is_late =
+                    cx.is_overdue(invariant!(L12), world.host(cx.host), took, pause + pause / 8 + SLACK);
                 is_late.then(|| {
                     format!("the node reported that it would retry joining in {pause:?}, but waited {took:?}")
                 })

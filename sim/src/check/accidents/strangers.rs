@@ -94,7 +94,7 @@ impl Strangers {
         let addr = world.host(stranger).addr();
         let mut others = world.hosts().iter().filter(|host| host.addr() != addr);
         world.now().since(self.disturbed) < GOSSIP_TIME
-            || !world.faults_under_way().all(only_ends_processes)
+            || world.exercised.excuses(invariant!(M20), !world.significant_faults().all(only_ends_processes))
             || others.any(|host| {
                 let mut members = host.node().into_iter().flat_map(|node| node.members().iter());
                 !host.config().gossip.rings

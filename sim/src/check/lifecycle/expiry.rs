@@ -6,7 +6,9 @@ use std::time::Duration;
 use tidings_core::registry::record::Record;
 use tidings_core::{Command, Decision, Input, Output, Time};
 
+use crate::check::bounds;
 use crate::check::context::CheckContext;
+use crate::faults::Severity;
 use crate::rider::Rider;
 use crate::watch::{Observation, Violation, exercised};
 use crate::world::World;
@@ -21,8 +23,8 @@ const LATE: Duration = Duration::from_secs(15);
 pub(super) struct Expiry {
     /// By owner and key, in world time.
     ttls: BTreeMap<(String, String), Ttl>,
-    /// Faults can delay a message or a timer for any time.
-    has_had_fault: bool,
+    /// When the last message that a fault has delayed arrives. Its receiver starts the TTL again.
+    calm_from: Time,
     next_scan: Time,
 }
 
@@ -32,6 +34,7 @@ struct Ttl {
     kept_until: Time,
     /// The latest end of any version.
     gone_by: Time,
+    longest: Duration,
 }
 
 impl Expiry {
@@ -42,7 +45,9 @@ impl Expiry {
         observed: &Observation<'_>,
     ) -> Option<Violation> {
         match observed {
-            Observation::Fault { .. } => self.has_had_fault = true,
+            Observation::Fault { what, .. } => {
+                self.calm_from = self.calm_from.max(cx.world_time + what.packet_delay());
+            }
             Observation::Output(Output::Trace(trace)) => {
                 let Decision::RecordWritten { key, digest, .. } = &trace.decision else { return None };
                 if !key.is_property() || *key.owner != **cx.name {
@@ -52,10 +57,18 @@ impl Expiry {
                 if let Some(ttl) = host.node()?.registry().get(key).and_then(Record::ttl) {
                     exercised!(cx, R14);
                     let (entry, end) = (self.ttls.entry(id).or_default(), cx.world_time + ttl);
-                    *entry = Ttl { kept_until: end, gone_by: end.max(entry.gone_by) };
-                } else if digest.is_none() && !host.had_wrong_clock_since(Time::ZERO) {
+                    *entry = Ttl {
+                        kept_until: end,
+                        gone_by: end.max(entry.gone_by),
+                        longest: ttl.max(entry.longest),
+                    };
+                } else if digest.is_none() {
                     let left = Some(self.ttls.get(&id)?.kept_until.since(cx.world_time))
                         .filter(|left| *left > EARLY)?;
+                    if cx.exercised.excuses(INVARIANT, left - EARLY <= host.stalls.clock_error(cx.world_time))
+                    {
+                        return None;
+                    }
                     return cx.violation(
                         INVARIANT,
                         "",
@@ -71,7 +84,9 @@ impl Expiry {
                 let own = self.ttls.iter_mut().filter(|((owner, _), _)| owner == cx.name);
                 own.for_each(|(_, ttl)| ttl.kept_until = Time::ZERO);
             }
-            Observation::Input(_) if cx.world_time >= self.next_scan && !self.has_had_fault => {
+            Observation::Input(_)
+                if cx.world_time >= self.next_scan && world.severity() < Severity::Severe =>
+            {
                 self.next_scan = cx.world_time + Duration::from_secs(1);
                 return self.overdue(world, cx);
             }
@@ -81,9 +96,12 @@ impl Expiry {
     }
 
     fn overdue<R: Rider>(&mut self, world: &World<R>, cx: CheckContext<'_>) -> Option<Violation> {
+        let allowance = bounds::time_lost_by_all(world);
+        let end = |it: &Ttl| it.gone_by.max(self.calm_from + it.longest) + allowance;
         let over: BTreeMap<_, _>;
         (over, self.ttls) =
-            std::mem::take(&mut self.ttls).into_iter().partition(|(_, it)| it.gone_by + LATE < cx.world_time);
+            std::mem::take(&mut self.ttls).into_iter().partition(|(_, it)| end(it) + LATE < cx.world_time);
+        cx.exercised.excuse(INVARIANT, over.values().filter(|it| end(it) > it.gone_by).count());
         let is_over = |it: &&Record| {
             it.ttl().is_some() && over.contains_key(&(it.key().owner.to_string(), it.key().id.to_string()))
         };

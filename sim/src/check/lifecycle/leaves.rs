@@ -8,8 +8,8 @@ use tidings_core::{Command, Decision, Event, Input, Node, Output, Refusal, Statu
 use super::has_namesake;
 use crate::check::bounds;
 use crate::check::context::CheckContext;
-use crate::check::liveness::is_fault_free;
 use crate::check::registry::of;
+use crate::faults::Severity;
 use crate::net::HostId;
 use crate::rider::Rider;
 use crate::watch::{Observation, Violation, exercised};
@@ -53,7 +53,9 @@ impl Leaves {
                 self.by_name.entry(cx.name.clone()).or_insert_with(|| Leave {
                     token: *token,
                     view: node.view(),
-                    is_undisturbed: is_fault_free(world, node.config()) && !is_healing(),
+                    is_undisturbed: world.severity() == Severity::Negligible
+                        && bounds::is_prompt(world.net(), node.config())
+                        && !is_healing(),
                     is_excused: false,
                     accusers: BTreeSet::new(),
                     due: Time::MAX,
@@ -65,7 +67,9 @@ impl Leaves {
             _ if self.by_name.is_empty() => {}
             Observation::Started => drop(self.by_name.remove(cx.name)),
             Observation::Stopped => self.by_name.values_mut().for_each(|it| it.is_excused = true),
-            Observation::Fault { .. } => self.by_name.values_mut().for_each(|it| it.is_undisturbed = false),
+            Observation::Fault { .. } | Observation::Lost { .. } => {
+                self.by_name.values_mut().for_each(|it| it.is_undisturbed = false);
+            }
             Observation::Output(Output::Trace(trace)) => {
                 let Decision::Status { member, before, after, .. } = &trace.decision else { return None };
                 let leave = self.by_name.get_mut(&**member)?;
@@ -103,7 +107,7 @@ impl Leaves {
                 && is_alive(&leave.view, it.name())
                 && is_alive(node.members(), it.name())
         });
-        if !has_peer || leave.is_excused || self.is_registry_full {
+        if !has_peer || cx.exercised.excuses(invariant!(R12), leave.is_excused) || self.is_registry_full {
             return None;
         }
         let others = world.hosts().iter().filter(|it| it.name() != cx.name);
@@ -122,7 +126,10 @@ impl Leaves {
 
     fn overdue<R: Rider>(&mut self, world: &World<R>, cx: CheckContext<'_>) -> Option<Violation> {
         let name = self.by_name.iter().find(|(_, leave)| leave.due <= cx.world_time)?.0.clone();
-        let leave = self.by_name.remove(&name).filter(|leave| leave.is_undisturbed)?;
+        let leave = self
+            .by_name
+            .remove(&name)
+            .filter(|it| !cx.exercised.excuses(invariant!(L14), !it.is_undisturbed))?;
         exercised!(cx, L14);
         let mut accusers = leave.accusers.iter().map(|host| world.host(*host));
         let host =

@@ -38,6 +38,7 @@ use self::records::RecordHistory;
 use self::ttl::Ttls;
 use self::writes::Writes;
 use crate::check::context::CheckContext;
+use crate::faults::Severity;
 use crate::machine::host::Host;
 use crate::rider::Rider;
 use crate::watch::{Observation, Violation, exercised};
@@ -91,7 +92,9 @@ impl Registries {
         healing: impl Fn() -> bool,
     ) -> Option<Violation> {
         if let Observation::Fault { .. } = observed {
-            self.obligations.void();
+            if world.severity_of(observed) == Severity::Severe {
+                self.obligations.void(cx);
+            }
             return None;
         }
         let host = &world.hosts()[cx.host];
@@ -186,8 +189,8 @@ impl Registries {
         seen.expiring = expiring.map(|record| (record.key().clone(), (record.stamp(), cx.local))).collect();
         seen.view = view;
         seen.writes = before.writes;
-        let stopped = before.stopped.filter(|_| !host.had_wrong_clock_since(Time::ZERO));
-        let stale = seen.probed.begin(cx, node, cx.world_time.since(stopped.unwrap_or(cx.world_time)));
+        let downtime = before.stopped.map(|at| cx.world_time.since(at)).unwrap_or_default();
+        let stale = seen.probed.begin(cx, node, downtime, host.stalls.clock_error(cx.world_time));
         seen.writes.restarted(cx, host, issued, &seen.view).or(stale)
     }
 
@@ -229,9 +232,13 @@ impl Registries {
 
     /// A host counts the whole TTL itself, or what a peer had left of it by that peer's clock.
     fn may_expire<R: Rider>(&self, world: &World<R>, cx: CheckContext<'_>, key: &Key, stamp: Stamp) -> bool {
+        let errors = || world.hosts().iter().map(|it| it.stalls.clock_error(cx.world_time));
+        let clock_errors = || errors().fold(Duration::ZERO, Duration::saturating_add);
         let is_over = |end: &Time| {
             *end <= cx.world_time + TTL_ROUNDING
-                || world.hosts().iter().any(|it| it.had_wrong_clock_since(Time::ZERO))
+                || cx
+                    .exercised
+                    .excuses(invariant!(R1), end.since(cx.world_time + TTL_ROUNDING) <= clock_errors())
         };
         self.hosts[cx.host].has_expired(key, stamp, cx.local)
             || self.ttl_ends.get(&(key.clone(), stamp)).is_some_and(is_over)
@@ -279,7 +286,7 @@ impl Registries {
                 self.issued.capacity.update(world.host(cx.host).node()?, now.as_ref());
                 let ttl = now.and_then(|record| record.ttl());
                 self.ttl_ends.extend(ttl.map(|ttl| (((**key).clone(), *stamp), cx.world_time + ttl)));
-                if !healing() && !self.duplicates.contains(cx.host) {
+                if !cx.exercised.excuses(invariant!(L8), healing()) && !self.duplicates.contains(cx.host) {
                     self.obligations.make(world, cx, key, *stamp);
                 }
             }

@@ -1,7 +1,7 @@
 //! R4 at other members, and L8 for records: without faults, a change reaches all members within the spread bound.
 //!
 //! Each change creates an obligation to reach the members that know its owner at that time. The obligation is checked
-//! once, at its deadline. A fault that begins or ends cancels all obligations.
+//! once, at its deadline. A severe fault that begins or ends cancels all obligations.
 
 use std::collections::BTreeMap;
 
@@ -11,6 +11,7 @@ use tidings_core::{Status, Time};
 use super::issued::Issued;
 use crate::check::context::CheckContext;
 use crate::check::{bounds, liveness};
+use crate::faults::Severity;
 use crate::net::HostId;
 use crate::rider::Rider;
 use crate::watch::Violation;
@@ -38,7 +39,8 @@ struct Obligation {
 }
 
 impl Obligations {
-    pub(super) fn void(&mut self) {
+    pub(super) fn void(&mut self, cx: CheckContext<'_>) {
+        cx.exercised.excuse(invariant!(L8), self.due.len());
         self.due.clear();
     }
 
@@ -57,7 +59,10 @@ impl Obligations {
     pub(super) fn make<R: Rider>(&mut self, world: &World<R>, cx: CheckContext<'_>, key: &Key, stamp: Stamp) {
         let config = world.host(cx.host).config();
         let bound = bounds::spread(config, world.hosts().len());
-        let (true, Some(bound)) = (liveness::is_fault_free(world, config), bound) else { return };
+        let (true, Some(bound)) = (bounds::apply(world, config, invariant!(L8), Severity::Lossy), bound)
+        else {
+            return;
+        };
         if self.due.len() >= OPEN_MAX {
             return;
         }
@@ -93,7 +98,7 @@ impl Obligations {
         let Obligation { made, owner, key, stamp, .. } = obligation;
         let there = |host: HostId| {
             let since = self.started.get(host).copied().flatten();
-            since.is_some_and(|since| since <= *made) && !world.host(host).was_hampered_since(*made)
+            since.is_some_and(|since| since <= *made) && !liveness::has_stalled_after(world, host, *made)
         };
         if !there(to) || !there(*owner) || !know_each_other(world, to, *owner) {
             return true;

@@ -37,12 +37,13 @@ struct History {
 }
 
 impl ProbedChecks {
-    /// Records the restored checks. `downtime` is zero if the host cannot know it.
+    /// Records the restored checks. The host may underestimate its `downtime` by `clock_error`.
     pub(super) fn begin(
         &mut self,
         cx: CheckContext<'_>,
         node: &Node,
         downtime: Duration,
+        clock_error: Duration,
     ) -> Option<Violation> {
         node.checks().for_each(|check| self.register(check.spec, cx.local, true));
         self.first_probes_due =
@@ -53,6 +54,9 @@ impl ProbedChecks {
             exercised!(cx, R9);
         }
         let check = check.filter(|_| downtime > DOWNTIME_MAX)?;
+        if cx.exercised.excuses(invariant!(R9), downtime - DOWNTIME_MAX <= clock_error) {
+            return None;
+        }
         let (id, status) = (&check.spec.id, check.status);
         cx.violation(
             STALE,

@@ -54,7 +54,11 @@ impl Readers {
     pub(super) fn check_answers(&mut self, scene: &RecordScene<'_>) -> Option<Violation> {
         scene.forgotten.iter().for_each(|name| self.answers.forget(name));
         self.changed.iter().find_map(|name| {
-            let Some(node) = self.catalog.node(name).filter(|_| !scene.tainted) else {
+            let Some(node) = self
+                .catalog
+                .node(name)
+                .filter(|_| !scene.cx.exercised.excuses(invariant!(R15), scene.tainted))
+            else {
                 self.answers.forget(name);
                 return None;
             };

@@ -78,7 +78,10 @@ impl RecordHistory {
         if !scene.tainted {
             exercised!(cx, R1);
         }
-        if !scene.tainted && !scene.issued.has(new) && scene.issued.original_of(new).is_none() {
+        if !scene.issued.has(new)
+            && scene.issued.original_of(new).is_none()
+            && !cx.exercised.excuses(invariant!(R1), scene.tainted)
+        {
             return wrong(
                 invariant!(R1),
                 format!("the node stored a record that the record's owner never wrote: {}", of(new)),
@@ -146,7 +149,9 @@ impl RecordHistory {
         }
         // A full member first evicts the members that departed before it joined.
         let dead = matches!(status, Status::Failed | Status::Left);
-        if scene.tainted || dead && scene.issued.capacity.is_full(scene.node) {
+        if dead && scene.issued.capacity.is_full(scene.node)
+            || scene.cx.exercised.excuses(invariant!(R1), scene.tainted)
+        {
             return None;
         }
         let what = format!(

@@ -3,4 +3,3 @@
 pub(crate) mod claim;
 pub(crate) mod expiring_map;
 pub(crate) mod names;
-pub(crate) mod sliding_max;

@@ -1,22 +1,22 @@
-//! The maximum of a sequence of sizes, from any position to its end.
+//! The maximum of a sequence of values, from any moment to its end.
 
-/// Sizes in time order. A size is dropped once a later one equals or exceeds it.
+/// Values in time order. A value is dropped once a later one equals or exceeds it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct SlidingMax(Vec<(u32, usize)>);
+pub(crate) struct SlidingMax<M, V>(Vec<(M, V)>);
 
-impl SlidingMax {
-    /// Records a size. `moment` must be later than all previous moments.
-    pub(crate) fn put(&mut self, moment: u32, size: usize) {
-        while self.0.last().is_some_and(|(_, known)| *known <= size) {
+impl<M: Ord, V: Ord + Copy + Default> SlidingMax<M, V> {
+    /// Records a value. `moment` must not be earlier than any previous moment.
+    pub(crate) fn put(&mut self, moment: M, value: V) {
+        while self.0.last().is_some_and(|(_, known)| *known <= value) {
             self.0.pop();
         }
-        self.0.push((moment, size));
+        self.0.push((moment, value));
     }
 
-    /// The largest size at or after `moment`, or 0 if there is none.
-    pub(crate) fn since(&self, moment: u32) -> usize {
+    /// The largest value at or after `moment`, or the default if there is none.
+    pub(crate) fn since(&self, moment: M) -> V {
         let first = self.0.partition_point(|(known, _)| *known < moment);
-        self.0.get(first).map_or(0, |(_, size)| *size)
+        self.0.get(first).map(|(_, value)| *value).unwrap_or_default()
     }
 }
 
