@@ -255,6 +255,13 @@ impl<R: Rider> World<R> {
             machine.rider.inherit(previous);
         }
         machine.number_run(now);
+        if machine.config.hash_seed.is_none()
+            && (machine.config.registry.enabled || machine.config.requests.enabled)
+        {
+            // The hosts share their records, which depend on this seed. A plan sets it, but a test can add hosts later.
+            Arc::make_mut(&mut machine.config).hash_seed =
+                Some(SeededRng::of(self.seed, Purpose::Views, 0).u64());
+        }
         if !matches!(how, Start::Restored) {
             machine.disk.set_other(true);
         }
