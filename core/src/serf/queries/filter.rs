@@ -9,12 +9,14 @@ use regex::bytes::{Regex, RegexBuilder};
 
 use crate::interface::error::Malformed;
 use crate::members::tags::Tags;
-use crate::serf::queries::re2;
+use crate::serf::queries::re2::{self, Alphabet};
 use crate::wire::serf_message::Filter;
 
 /// Size limit of a compiled expression. Expressions come from peers: matching always takes linear time, and this bounds
 /// the memory and time for compiling.
 const COMPILED_BYTES_MAX: usize = 256 << 10;
+/// The limit if Unicode classes are compiled in full. Each repetition of `\pL` then takes about 50 KiB.
+const UNICODE_BYTES_MAX: usize = 2 << 20;
 /// Bytes of an expression's text; the default limit of a whole query.
 const EXPRESSION_BYTES_MAX: usize = 1024;
 /// Groups an expression may nest.
@@ -29,7 +31,8 @@ pub fn passes(filter: Result<Filter<'_>, Malformed>, name: &str, tags: &Tags) ->
         Ok(Filter::Tag { tag, expr }) => {
             // A missing tag has the empty value.
             let value = tags.get(tag).unwrap_or_default();
-            compile(expr).is_ok_and(|expression| expression.is_match(value.as_bytes()))
+            let alphabet = if value.is_ascii() { Alphabet::Ascii } else { Alphabet::Unicode };
+            compile_for(expr, alphabet).is_ok_and(|expression| expression.is_match(value.as_bytes()))
         }
         Ok(Filter::Unknown(_)) | Err(_) => false,
     }
@@ -40,7 +43,8 @@ pub fn passes(filter: Result<Filter<'_>, Malformed>, name: &str, tags: &Tags) ->
 /// # Errors
 /// Returns an error message if the expression is invalid, longer than 1024 bytes, or too complex.
 pub fn check_expression(expression: &str) -> Result<(), String> {
-    compile(expression).map(|_| ())
+    compile(expression)?;
+    compile_for(expression, Alphabet::Ascii).map(drop)
 }
 
 /// Compiles a regular expression in Go's RE2 syntax, with size limits that make it safe for untrusted input.
@@ -48,11 +52,17 @@ pub fn check_expression(expression: &str) -> Result<(), String> {
 /// # Errors
 /// Returns an error message if the expression is invalid, longer than 1024 bytes, or too complex.
 pub fn compile(expression: &str) -> Result<Regex, String> {
+    compile_for(expression, Alphabet::Unicode)
+}
+
+fn compile_for(expression: &str, alphabet: Alphabet) -> Result<Regex, String> {
     if expression.len() > EXPRESSION_BYTES_MAX {
         return Err(alloc::format!("the expression is longer than {EXPRESSION_BYTES_MAX} bytes"));
     }
-    RegexBuilder::new(&re2::translate(expression))
-        .size_limit(COMPILED_BYTES_MAX)
+    let text = re2::translate(expression, alphabet)?;
+    let has_classes = alphabet == Alphabet::Unicode && (text.contains(r"\p{") || text.contains(r"\P{"));
+    RegexBuilder::new(&text)
+        .size_limit(if has_classes { UNICODE_BYTES_MAX } else { COMPILED_BYTES_MAX })
         .dfa_size_limit(COMPILED_BYTES_MAX)
         .nest_limit(NESTING_MAX)
         .build()
@@ -126,6 +136,7 @@ mod tests {
             ("rack", ".", false),
             ("rack", "", true),
             ("role", "(", false),
+            ("role", r"^\pL{1,1000}$", true),
             ("role", "(?:(?:(?:w{1000}){1000}){1000})?", false),
         ] {
             assert_eq!(passes(&encode_tag(tag, expression), "a", &web()), expected, "{tag}={expression}");
@@ -149,7 +160,10 @@ mod tests {
 
     #[test]
     fn expressions_are_checked_with_a_reason() {
-        assert_eq!(check_expression("^w"), Ok(()));
+        for expression in ["^w", r"^\pL{1,20}$", r"\p{^Greek}", "^.{1,128}$"] {
+            assert_eq!(check_expression(expression), Ok(()), "{expression}");
+        }
+        assert!(check_expression("a{1001}").is_err_and(|reason| reason.contains("repeat count")));
         assert!(check_expression("(").is_err_and(|reason| reason.contains("unclosed group")));
         assert!(check_expression(&"a".repeat(5000)).is_err());
     }
