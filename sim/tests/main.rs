@@ -13,6 +13,7 @@ mod found;
 mod hostile;
 mod invariants;
 mod liveness;
+mod lives;
 mod packet_size;
 mod properties;
 mod protocol;

@@ -29,7 +29,7 @@ pub(crate) enum Completion {
     Request(RequestCommand),
     /// The application turns a request into a channel, whose events go to this sender.
     Upgrade(RequestId, mpsc::UnboundedSender<RequestEvent>),
-    DataDirWarning(String),
+    DataDir(crate::files::Report),
     /// A write to the actor's storage has ended.
     ActorPersisted(Result<(), Error>),
 }

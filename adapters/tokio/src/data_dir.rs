@@ -62,8 +62,14 @@ impl DataDir {
             warnings.extend(key_warning(&config.security.keys, &saved, &keyring.path));
             config.security.keys = saved;
         }
-        let (snapshot, restored) =
-            SnapshotFile::open(disk, &dir.join("snapshot"), config, |it| warnings.push(it)).map_err(to_io)?;
+        let (snapshot, restored) = SnapshotFile::open_with(
+            disk,
+            &dir.join("snapshot"),
+            config,
+            !options.forget_cluster_on_leave,
+            |it| warnings.push(it),
+        )
+        .map_err(to_io)?;
         options.restored = restored;
         let registrations =
             config.registry.enabled.then(|| RegistrationLog::new(disk, registrations_path(dir)));
@@ -88,8 +94,8 @@ impl DataDir {
         node: mpsc::UnboundedSender<Completion>,
         saved: oneshot::Sender<Result<(), String>>,
     ) {
-        let warn = move |text| drop(node.send(Completion::DataDirWarning(text)));
-        self.warnings.drain(..).for_each(&warn);
+        let warn = move |report| drop(node.send(Completion::DataDir(report)));
+        self.warnings.drain(..).map(Report::Repaired).for_each(&warn);
         let (mut alarm, mut has_stopped) = (runtime.alarm(), false);
         while !has_stopped {
             let mut batch = Vec::new();
@@ -106,10 +112,7 @@ impl DataDir {
             let ((sender, written), warn) = (oneshot::channel(), warn.clone());
             // The lock goes along, so that a write which outlives the runtime still excludes other nodes.
             runtime.spawn_blocking(move || {
-                self.writer.write(batch, &|report| match report {
-                    Report::Repaired(text) | Report::Failing(text) => warn(text),
-                    Report::Recovered => {}
-                });
+                self.writer.write(batch, &warn);
                 drop(sender.send(self));
             });
             let Ok(dir) = written.await else { return };

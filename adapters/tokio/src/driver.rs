@@ -238,11 +238,7 @@ impl<R: Runtime> Driver<R> {
                         actor.handle_persisted();
                     }
                 }
-                Some(Completion::DataDirWarning(text)) => {
-                    #[cfg(feature = "tracing")]
-                    tracing::warn!("{text}");
-                    self.events.send(Notice::DataDirWarning(text));
-                }
+                Some(Completion::DataDir(report)) => self.events.report(report),
                 None => unreachable!("the driver holds a sender"),
             },
             Wake::Timer => self.on_timer(),

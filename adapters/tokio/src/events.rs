@@ -1,10 +1,11 @@
 //! Delivers events to subscribers, and query responses to callers. Neither can block the node.
 
+use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::net::IpAddr;
 use std::pin::pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -12,6 +13,12 @@ use bytes::Bytes;
 use tidings_core::{AnswerKind, Event, QueryId, Trace};
 use tokio::sync::broadcast::error::{RecvError, TryRecvError};
 use tokio::sync::{broadcast, mpsc};
+
+use crate::files::Report;
+use crate::memory::lock;
+
+/// Maximum number of repairs that are repeated to a new subscriber.
+const REPAIRS_MAX: usize = 8;
 
 /// An item in an [`Events`] subscription: a cluster event, or a notification about the node or the subscription.
 #[derive(Clone, Debug)]
@@ -33,6 +40,8 @@ pub enum Notice {
     AddressRestored(IpAddr),
     /// A problem in [`Options::data_dir`](crate::Options::data_dir), as a message for your log. For example, a file was
     /// damaged, or writes have begun to fail. The node keeps running, and retries the writes.
+    ///
+    /// A new subscription starts with the first few warnings of this run, and with why writes fail if they still do.
     DataDirWarning(String),
 }
 
@@ -62,6 +71,8 @@ pub enum Notice {
 #[derive(Debug)]
 pub struct Events {
     lanes: [Lane; 2],
+    /// Warnings from before the subscription.
+    earlier: VecDeque<String>,
 }
 
 /// A notice and its position among all notices of the node.
@@ -76,13 +87,16 @@ struct Lane {
 
 impl Events {
     fn new(receivers: [broadcast::Receiver<Numbered>; 2]) -> Self {
-        Events { lanes: receivers.map(|receiver| Lane { receiver, head: None }) }
+        Events { lanes: receivers.map(|receiver| Lane { receiver, head: None }), earlier: VecDeque::new() }
     }
 
     /// Waits for the next notice. Returns `None` once the node has stopped and all notices have been read.
     ///
     /// Cancel safe: nothing is lost when the future is dropped.
     pub async fn next(&mut self) -> Option<Notice> {
+        if let Some(text) = self.earlier.pop_front() {
+            return Some(Notice::DataDirWarning(text));
+        }
         if self.lanes.iter().all(|lane| lane.head.is_none()) {
             match self.receive().await {
                 (lane, Ok(notice)) => self.lanes[lane].head = Some(notice),
@@ -120,13 +134,22 @@ impl Events {
 pub(crate) struct Publisher {
     lanes: [broadcast::Sender<Numbered>; 2],
     sent: u64,
+    warnings: Arc<Mutex<Warnings>>,
+}
+
+/// What a new subscriber needs to know about the data directory. The lock is also held while a warning is sent and while a
+/// subscription is created, so that each subscriber gets a warning once.
+#[derive(Debug, Default)]
+struct Warnings {
+    repairs: Vec<String>,
+    failure: Option<String>,
 }
 
 impl Publisher {
     pub(crate) fn new(capacity: usize, has_properties: bool) -> (Self, Events) {
         let lanes = [capacity, if has_properties { capacity } else { 1 }].map(broadcast::Sender::new);
         let events = Events::new(lanes.each_ref().map(broadcast::Sender::subscribe));
-        (Publisher { lanes, sent: 0 }, events)
+        (Publisher { lanes, sent: 0, warnings: Arc::default() }, events)
     }
 
     pub(crate) fn has_subscribers(&self) -> bool {
@@ -141,22 +164,47 @@ impl Publisher {
         let _ = self.lanes[usize::from(is_property)].send((self.sent, notice));
     }
 
+    pub(crate) fn report(&mut self, report: Report) {
+        let shared = self.warnings.clone();
+        let mut warnings = lock(&shared);
+        let text = match report {
+            Report::Recovered => return warnings.failure = None,
+            Report::Failing(text) => warnings.failure.insert(text).clone(),
+            Report::Repaired(text) => {
+                warnings.repairs.push(text.clone());
+                warnings.repairs.truncate(REPAIRS_MAX);
+                text
+            }
+        };
+        self.send(Notice::DataDirWarning(text.clone()));
+        // A logger may subscribe.
+        drop(warnings);
+        #[cfg(feature = "tracing")]
+        tracing::warn!("{text}");
+    }
+
     pub(crate) fn downgrade(&self) -> WeakPublisher {
-        WeakPublisher(self.lanes.each_ref().map(broadcast::Sender::downgrade))
+        WeakPublisher(self.lanes.each_ref().map(broadcast::Sender::downgrade), self.warnings.clone())
     }
 }
 
 /// Creates subscriptions without keeping them open after the node has stopped.
 #[derive(Clone, Debug)]
-pub(crate) struct WeakPublisher([broadcast::WeakSender<Numbered>; 2]);
+pub(crate) struct WeakPublisher([broadcast::WeakSender<Numbered>; 2], Arc<Mutex<Warnings>>);
 
 impl WeakPublisher {
     pub(crate) fn subscribe(&self) -> Events {
-        Events::new(
-            self.0
-                .each_ref()
-                .map(|lane| lane.upgrade().unwrap_or_else(|| broadcast::Sender::new(1)).subscribe()),
-        )
+        let warnings = lock(&self.1);
+        let lanes = self.0.each_ref().map(broadcast::WeakSender::upgrade);
+        let earlier = warnings
+            .repairs
+            .iter()
+            .chain(&warnings.failure)
+            .filter(|_| lanes[0].is_some())
+            .cloned()
+            .collect();
+        let receivers = lanes.map(|lane| lane.unwrap_or_else(|| broadcast::Sender::new(1)).subscribe());
+        Events { earlier, ..Events::new(receivers) }
     }
 }
 

@@ -74,7 +74,8 @@ impl Handle {
         self.joined(Command::Join { addresses, replay }).await
     }
 
-    /// Sets the seed addresses that the node keeps trying to join in the background, replacing any earlier seeds.
+    /// Sets the seed addresses that the node keeps trying to join in the background, replacing any earlier seeds. The
+    /// members saved in a [`data_dir`](crate::Options::data_dir) are still tried too. An empty list stops both.
     ///
     /// Because the node retries, members can start in any order. The node emits
     /// [`Event::SeedsTried`](tidings_core::Event::SeedsTried) after each round of attempts. If the node is alone,
@@ -395,7 +396,7 @@ impl Handle {
         self.send(Request::Inspect(inspector), receiver).await?.or_else(|panic| resume_unwind(panic))
     }
 
-    /// Subscribes to the node's future events. If the node has already stopped, the subscription yields nothing.
+    /// Subscribes to the node's future events, and its [warnings so far](crate::Notice::DataDirWarning). If the node has already stopped, the subscription yields nothing.
     #[must_use]
     pub fn subscribe(&self) -> Events {
         self.events.subscribe()

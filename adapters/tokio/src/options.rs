@@ -34,10 +34,13 @@ pub struct Options {
     ///
     /// | The node saves | After a restart |
     /// | --- | --- |
-    /// | The known members | It rejoins through up to 16 of them, and retries until you call [`seek`](crate::Handle::seek). After a leave, it starts alone, unless [`rejoin_after_leave`](tidings_core::Config::rejoin_after_leave) is set |
-    /// | Which events it has delivered | It skips them. To rule out duplicates after a crash too, set [`order_within`](tidings_core::config::Events::order_within) |
+    /// | The known members | It keeps trying up to 16 of them, next to any [seeds](crate::Handle::seek). It rejoins after a leave too, unless you set [`forget_cluster_on_leave`](Self::forget_cluster_on_leave) |
+    /// | Which events it has delivered | It skips them, and gets the recent ones that it missed. To rule out duplicates after a crash too, set [`order_within`](tidings_core::config::Events::order_within) |
     /// | Its services, checks and properties | It publishes them again, as with [`durable`](tidings_core::config::Registry::durable) |
     /// | The gossip keys, once they have changed | They replace the configured keys |
+    ///
+    /// Tags are not saved: each run starts with those in its configuration. Use a tag for state that must end with the process,
+    /// such as "draining".
     ///
     /// If the disk is full, the node stays in its cluster. Registrations then use reserved space. Changes that cannot be
     /// saved fail with the file's name and the cause, and subscribers get a [`DataDirWarning`](crate::Notice::DataDirWarning).
@@ -45,6 +48,10 @@ pub struct Options {
     /// This option replaces [`persist`](Self::persist) and [`restored`](Self::restored). An actor's data still needs
     /// [`actor_storage`](Self::actor_storage), which may name a file in this directory.
     pub data_dir: Option<PathBuf>,
+    /// Whether a node with a [`data_dir`](Self::data_dir) starts alone after it has left its cluster, as a Serf agent does. The
+    /// default is `false`. Set it if the same directory may be used in another cluster next, because the node would otherwise
+    /// merge the two. It has no effect if [`rejoin_after_leave`](tidings_core::Config::rejoin_after_leave) is set.
+    pub forget_cluster_on_leave: bool,
     /// The data that your application saved for this node before a restart (see [`persist`](Self::persist)). The node
     /// uses the data to avoid delivering old events again, for example. The default is empty. Restoring does not rejoin
     /// the cluster; for that, call [`Handle::rejoin`](crate::Handle::rejoin).
@@ -97,6 +104,7 @@ impl Default for Options {
             interface: None,
             seed: None,
             data_dir: None,
+            forget_cluster_on_leave: false,
             restored: Restored::default(),
             events_max: 1024,
             stream_backlog_max: 64 << 20,

@@ -85,7 +85,8 @@ pub struct Config {
     /// after a restart. Default off. The node emits the data to write as [`Output::Persist`](crate::Output::Persist).
     pub snapshot: bool,
     /// Whether the member list saved on disk (see [`snapshot`](Self::snapshot)) is kept after a graceful leave, so that
-    /// the node can rejoin when it restarts. Default off: a node that has left restarts alone.
+    /// the node can rejoin when it restarts. Default off: a node that has left restarts alone. `Options::data_dir` of
+    /// the drivers turns it on.
     pub rejoin_after_leave: bool,
     /// Settings for the registry of services and health checks.
     pub registry: Registry,

@@ -62,6 +62,7 @@ pub(crate) struct JoinOutcome {
     pub(crate) token: Token,
     pub(crate) announce: bool,
     pub(crate) seeds: bool,
+    pub(crate) former_members: bool,
     pub(crate) contacted: usize,
     pub(crate) itself: bool,
     pub(crate) failures: Vec<JoinFailure>,

@@ -91,6 +91,8 @@ pub(crate) enum Key {
     AddressConflict(Arc<str>),
     /// A member whose return or departure is in question is pinged again, or has not responded.
     Verification(Arc<str>),
+    /// The former members are tried again, next to the seeds.
+    FormerMembers,
     /// A node that was away asks a peer for its state.
     CatchUp,
     /// Another sign of an absence may start a catch-up; keyed by whether the absence was long.

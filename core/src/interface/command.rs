@@ -37,7 +37,8 @@ pub enum Command {
         replay: bool,
     },
     /// Keep trying to join the cluster in the background, through the addresses in [`Seeds`]. They replace the
-    /// addresses of any earlier `Seek`. The node replies immediately, and emits
+    /// addresses of any earlier `Seek`, except that a list of [former members](Seeds::former_members) is still tried next to
+    /// ordinary seeds. The node replies immediately, and emits
     /// [`Event::SeedsTried`](crate::Event::SeedsTried) after each pass over the addresses.
     Seek(Seeds),
     /// Leave the cluster gracefully. The node replies once it has announced its departure, or the announcement has

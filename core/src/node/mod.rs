@@ -104,8 +104,8 @@ impl Node {
         let hash_seed = cx.config.hash_seed.unwrap_or(drawn);
         let mut cluster = Cluster::new(&mut cx, hash_seed)?;
         let swim = Swim::new(&mut cx, &mut cluster.members, hash_seed);
-        let serf = Serf::new(&mut cx, hash_seed, snapshot);
-        if serf.was_member(&cx, snapshot) {
+        let mut serf = Serf::new(&mut cx, hash_seed, snapshot);
+        if serf.resume_membership(&cx, snapshot) {
             cluster.members.local.mark_joined();
         }
         let registry = cx.config.registry.enabled.then(|| {
@@ -419,6 +419,7 @@ impl Node {
             Key::NextRejoin => swim.end_first_attempt_if_idle(cx),
             Key::AddressConflict(name) => swim.on_address_conflict_due(cx, cluster, &name),
             Key::Verification(name) => swim.on_verification_due(cx, cluster, &name),
+            Key::FormerMembers => swim.on_former_members_due(cx, &cluster.members, &mut cluster.transport),
             Key::CatchUp => swim.on_catch_up_due(cx, cluster),
             Key::CallOut => self.call_out(),
             Key::Forward(seq) => swim.on_forward_over(cx, cluster, seq),

@@ -94,7 +94,9 @@ impl Node {
                 registry.iter_mut().for_each(|it| it.on_name_settled(cx, cluster, swim, &name))
             }
             Notice::JoinEnded(ended) => {
-                if let Some(registry) = registry.as_ref().filter(|_| ended.seeds) {
+                if let Some(registry) =
+                    registry.as_ref().filter(|_| ended.seeds && !swim.is_side_round(&ended))
+                {
                     registry.on_seeds_tried(
                         cx,
                         ended.itself && ended.failures.is_empty() && !cluster.members.others_alive(),

@@ -48,6 +48,20 @@ impl SnapshotFile {
         config: &mut Config,
         warn: impl FnOnce(String),
     ) -> Result<(SnapshotFile, Restored), LoadError> {
+        Self::open_with(disk, path, config, false, warn)
+    }
+
+    /// Like [`open`](Self::open). `forgives_leave` turns on `rejoin_after_leave`, but not for a leave after which an earlier
+    /// version has started alone: the member may have joined another cluster since.
+    pub(crate) fn open_with(
+        disk: Disk,
+        path: &Path,
+        config: &mut Config,
+        forgives_leave: bool,
+        warn: impl FnOnce(String),
+    ) -> Result<(SnapshotFile, Restored), LoadError> {
+        let forgives_leave = forgives_leave && !config.rejoin_after_leave;
+        config.rejoin_after_leave |= forgives_leave;
         let (rejoin, members_max) = (config.rejoin_after_leave, config.members.max);
         let wrong = |error| FileError::new("open", path, error);
         let (mut file, is_writable) = match AppendFile::options().create(true).open(path) {
@@ -75,6 +89,11 @@ impl SnapshotFile {
             warn(format!("{}: {lost}; {backup}", path.display()));
             // Forces a rewrite before the next append.
             restored.torn = true;
+        }
+        if forgives_leave && let Some(forgotten) = forgotten_prefix(&bytes) {
+            bytes.drain(..forgotten);
+            // The rewrite removes the last leave, which the next start would otherwise take for a forgotten one.
+            restored = Restored { torn: true, ..Restored::read(&bytes, rejoin, members_max) };
         }
         config.events.told = Some(Arc::new(DeliveredEvents::read(&bytes, rejoin)));
         let (path, unwritten) = (path.to_owned(), if is_writable { Vec::new() } else { bytes });
@@ -195,6 +214,20 @@ impl SnapshotFile {
             self.file = None;
         }
     }
+}
+
+/// The length of the lines up to the last leave that a later run has followed. `None` if the file has no leave at all.
+fn forgotten_prefix(bytes: &[u8]) -> Option<usize> {
+    let (mut end, mut last_leave, mut forgotten) = (0, None, 0);
+    for line in bytes.split_inclusive(|byte| *byte == b'\n') {
+        end += line.len();
+        if line == b"leave\n" {
+            last_leave = Some(end);
+        } else if line.starts_with(b"alive: ") {
+            forgotten = last_leave.unwrap_or(0);
+        }
+    }
+    last_leave.map(|_| forgotten)
 }
 
 /// Whether a file belongs to another program. One that a power cut has zeroed counts as a snapshot.

@@ -12,7 +12,7 @@ use crate::persist::{PersistReply, PersistRequest};
 /// What an operator should know about the files.
 #[derive(Debug)]
 pub enum Report {
-    /// A file was removed, and is written again.
+    /// A file was removed or damaged and is written again, or a saved setting replaces a configured one.
     Repaired(String),
     /// Writes have begun to fail, or fail in another way.
     Failing(String),

@@ -196,16 +196,23 @@ impl Serf {
 
     /// Whether this node was a member before. It then accepts all buffered events, however it rejoins.
     pub(crate) fn has_participated(&self, cx: &Context) -> bool {
-        self.delivery.as_ref().is_some_and(|delivery| match delivery.participation {
-            Participation::None => false,
-            Participation::Since(since) => cx.now >= since + NEW,
-            Participation::Old => true,
-        })
+        match self.delivery.as_ref().filter(|it| it.is_ordered()).map(|it| it.participation) {
+            None => self.snapshot.as_ref().is_some_and(|it| it.was_member),
+            Some(Participation::None) => false,
+            Some(Participation::Since(since)) => cx.now >= since + NEW,
+            Some(Participation::Old) => true,
+        }
     }
 
     /// Records that this node is in a cluster, and delivers events from this time on.
     pub(crate) fn start_participating(&mut self, cx: &mut Context, from: LamportTime) {
-        let Some(delivery) = self.delivery.as_mut().filter(|delivery| delivery.is_ordered()) else { return };
+        let Some(delivery) = self.delivery.as_mut().filter(|delivery| delivery.is_ordered()) else {
+            if from > self.events.min() {
+                // Otherwise, the next run would catch up on the events that this one skips.
+                self.update_snapshot(cx, |snapshot, now| snapshot.event(now, LamportTime(from.0 - 1)));
+            }
+            return;
+        };
         match delivery.participation {
             Participation::None => delivery.participation = Participation::Since(cx.now),
             _ if from <= self.events.min() => return,

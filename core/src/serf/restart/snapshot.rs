@@ -44,8 +44,10 @@ pub struct Snapshot {
     query_clock: LamportTime,
     /// `None`: only the time of the last event is recorded.
     delivered: Option<DeliveredEvents>,
-    /// Members and events are not recorded after a leave.
+    /// Members are not recorded after a leave. Events are, if the node will rejoin.
     left: bool,
+    /// An earlier run was in a cluster.
+    pub(crate) was_member: bool,
     /// Lines not handed out yet.
     pending: String,
     /// Bytes of the file, with the pending ones.
@@ -73,6 +75,7 @@ impl Snapshot {
             query_clock: restored.query_clock,
             delivered: None,
             left: false,
+            was_member: false,
             pending: String::new(),
             size: restored.size,
             last_flush: now,
@@ -122,7 +125,7 @@ impl Snapshot {
     /// restart.
     pub fn event(&mut self, now: Time, ltime: LamportTime) {
         match &mut self.delivered {
-            _ if self.left => {}
+            _ if self.left && !self.rejoin => {}
             // It is delivered later. Record its time now, in case this node sent it.
             Some(delivered) if ltime > delivered.last_received() => {
                 delivered.on_received(ltime);

@@ -37,11 +37,15 @@ impl Serf {
         snapshot.note_events(delivered);
     }
 
-    /// Whether the snapshot shows that an earlier run of this node was in a cluster.
-    pub(crate) fn was_member(&self, cx: &Context, restored: &Restored) -> bool {
+    /// Returns whether the snapshot shows that an earlier run of this node was in a cluster, and remembers that.
+    pub(crate) fn resume_membership(&mut self, cx: &Context, restored: &Restored) -> bool {
         let had_events =
             if self.is_ordered() { self.has_participated(cx) } else { restored.event_clock.0 > 0 };
-        had_events || restored.alive.iter().any(|(name, _)| *name != cx.config.name)
+        let was_member = had_events || restored.alive.iter().any(|(name, _)| *name != cx.config.name);
+        if let Some(snapshot) = &mut self.snapshot {
+            snapshot.was_member = was_member;
+        }
+        was_member
     }
 
     /// The address that the snapshot has for a member.

@@ -81,7 +81,7 @@ impl Swim {
         if self.joins.joins.len() >= JOINS_MAX {
             return Err(CommandError::TooManyJoins);
         }
-        if !request.seeds || self.is_first_round() {
+        if !request.seeds || self.is_first_round(request.former_members) {
             begin_first_attempt(cx, members);
         }
         let mut join = Join {
@@ -90,6 +90,7 @@ impl Swim {
             first_only: request.first_only,
             announce: request.announce,
             seeds: request.seeds,
+            former_members: request.former_members,
             expected: BTreeMap::new(),
             todo: VecDeque::new(),
             running: 0,
@@ -150,11 +151,14 @@ impl Swim {
             && let Some(join) = self.joins.joins.remove(&id)
         {
             self.on_join_over(cx, &join);
-            let Join { token, announce, seeds, contacted, itself, failures, resolved, .. } = join;
+            let Join {
+                token, announce, seeds, former_members, contacted, itself, failures, resolved, ..
+            } = join;
             cx.notices.push(Notice::JoinEnded(JoinOutcome {
                 token,
                 announce,
                 seeds,
+                former_members,
                 contacted,
                 itself,
                 failures,

@@ -43,6 +43,7 @@ pub(crate) struct Join {
     pub(crate) announce: bool,
     /// A round of the seed search, which skips the addresses of known members.
     pub(crate) seeds: bool,
+    pub(crate) former_members: bool,
     /// The former member that is expected at each address. Empty if any node may answer.
     pub(crate) expected: BTreeMap<SocketAddr, Name>,
     pub(crate) todo: VecDeque<JoinStep>,

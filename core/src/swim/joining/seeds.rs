@@ -10,7 +10,11 @@
 //!
 //! A cluster that has lost all its seeds searches faster, because their replacements know no other address. One contact
 //! merges the whole cluster, so the members share that work: the more they are, the longer each one pauses.
+//!
+//! Seeds do not replace a list of former members, because either may have the only live address. That list continues as a
+//! *side search* with its own rounds, so that its dead addresses do not delay the seeds.
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -20,7 +24,7 @@ use core::time::Duration;
 use crate::collections::trie::Record as _;
 use crate::context::Context;
 use crate::context::notice::JoinOutcome;
-use crate::context::timers::Tick;
+use crate::context::timers::{Key, Tick};
 use crate::interface::command::{Seeds, Token};
 use crate::interface::event::{Event, SeedsTried};
 use crate::members::member::Status;
@@ -62,9 +66,44 @@ pub(crate) struct SeedSearch {
     running: bool,
     /// The addresses of the last round.
     endpoints: Vec<Endpoint>,
+    /// The search for former members that was under way when these seeds were set.
+    side: Option<Box<SeedSearch>>,
 }
 
 impl SeedSearch {
+    /// The join that makes up a round, and its addresses.
+    fn request(&self, members: &Members) -> (JoinRequest, Vec<String>) {
+        // Two parts of a cluster exchange all events. A node whose peers have all failed is such a part, too.
+        let has_peers = members.others_alive();
+        let is_member = has_peers || members.with_status(Status::Failed) > 0;
+        let old_events = match (self.seeds.replay, is_member) {
+            (true, _) => OldEvents::Deliver,
+            (false, true) => OldEvents::SkipIfNew,
+            (false, false) => OldEvents::Skip,
+        };
+        let request = JoinRequest {
+            token: Token(0),
+            old_events,
+            first_only: false,
+            announce: !has_peers,
+            seeds: true,
+            former_members: self.seeds.former_members,
+        };
+        (request, self.seeds.addresses.clone())
+    }
+
+    /// Counts a round that has ended, and returns the usual pause after it.
+    fn end_round(&mut self, alone: bool) -> Duration {
+        let wait = self.interval().saturating_mul(intervals(alone, self.rounds));
+        // Members that restart together come back within moments, and the last one to have left knows nobody.
+        let count = if alone { Some(self.failed) } else { self.seeds.former_members.then_some(self.rounds) };
+        (self.rounds, self.failed) = match alone {
+            true => (0, self.failed.saturating_add(1)),
+            false => (self.rounds.saturating_add(1), 0),
+        };
+        count.map_or(wait, |count| wait.min(FIRST_WAIT.saturating_mul(1 << count.min(16))))
+    }
+
     fn interval(&self) -> Duration {
         self.seeds.interval.max(INTERVAL_MIN)
     }
@@ -103,17 +142,62 @@ const fn intervals(alone: bool, rounds: u32) -> u32 {
 }
 
 impl Swim {
-    /// Replaces the seed addresses; an empty list ends the search.
+    /// Replaces the seed addresses; an empty list ends the search, and the side search.
     pub(crate) fn set_seeds(&mut self, cx: &mut Context, seeds: Seeds) {
+        let mut old = self.search.take();
+        let side = match &mut old {
+            _ if seeds.addresses.is_empty() || seeds.former_members => None,
+            Some(old) if !old.seeds.former_members => old.side.take(),
+            Some(_) => old.take().inspect(|it| {
+                if !it.running {
+                    cx.timers.set(Key::FormerMembers, cx.timers.tick(Tick::Seeds));
+                }
+            }),
+            None => None,
+        };
         if seeds.addresses.is_empty() {
-            self.search = None;
             return cx.timers.clear_tick(Tick::Seeds);
         }
         // The round that is under way ends by itself, and with it this flag.
-        let running = self.search.as_ref().is_some_and(|search| search.running);
+        let running = old.is_some_and(|search| search.running);
         let (waited, endpoints) = (Duration::ZERO, Vec::new());
-        self.search = Some(SeedSearch { seeds, rounds: 0, failed: 0, waited, running, endpoints }.into());
+        self.search =
+            Some(SeedSearch { seeds, rounds: 0, failed: 0, waited, running, endpoints, side }.into());
         cx.timers.set_tick(Tick::Seeds, cx.now);
+    }
+
+    fn side_search(&mut self) -> Option<&mut SeedSearch> {
+        self.search.as_mut()?.side.as_deref_mut()
+    }
+
+    /// Whether a round that has ended belongs to the side search.
+    pub(crate) fn is_side_round(&self, ended: &JoinOutcome) -> bool {
+        ended.former_members
+            && self.search.as_ref().is_some_and(|it| it.side.as_ref().is_some_and(|it| it.running))
+    }
+
+    pub(crate) fn on_former_members_due(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        transport: &mut Transport,
+    ) {
+        let Some(side) = self.side_search().filter(|it| !it.running && !members.local.is_leaving()) else {
+            return;
+        };
+        side.running = true;
+        let (request, addresses) = side.request(members);
+        if self.join(cx, members, transport, request, &addresses).is_err() {
+            // The join table is full.
+            self.plan_side_round(cx, members);
+        }
+    }
+
+    fn plan_side_round(&mut self, cx: &mut Context, members: &Members) {
+        let Some(side) = self.side_search() else { return };
+        side.running = false;
+        let wait = side.end_round(!members.others_alive());
+        cx.timers.set(Key::FormerMembers, cx.now + wait + cx.rng.part_of(wait / 8));
     }
 
     /// Whether these are the current seed addresses.
@@ -123,28 +207,12 @@ impl Swim {
 
     /// A round begins, unless one is under way.
     pub(crate) fn on_seeds_tick(&mut self, cx: &mut Context, members: &Members, transport: &mut Transport) {
-        let has_peers = members.others_alive();
         let Some(search) =
             self.search.as_ref().filter(|search| !search.running && !members.local.is_leaving())
         else {
             return;
         };
-        let addresses = search.seeds.addresses.clone();
-        // Two parts of a cluster exchange all events. A node whose peers have all failed is such a part, too.
-        let is_member = has_peers || members.with_status(Status::Failed) > 0;
-        let old_events = match (search.seeds.replay, is_member) {
-            (true, _) => OldEvents::Deliver,
-            (false, true) => OldEvents::SkipIfNew,
-            (false, false) => OldEvents::Skip,
-        };
-        let request = JoinRequest {
-            token: Token(0),
-            old_events,
-            first_only: false,
-            announce: !has_peers,
-            seeds: true,
-            former_members: search.seeds.former_members,
-        };
+        let (request, addresses) = search.request(members);
         let running = self.join(cx, members, transport, request, &addresses).is_ok();
         if !running {
             // The join table is full.
@@ -155,9 +223,10 @@ impl Swim {
         }
     }
 
-    /// Whether no round has ended since the seeds were set.
-    pub(super) fn is_first_round(&self) -> bool {
-        self.search.as_ref().is_some_and(|search| search.rounds == 0 && search.failed == 0)
+    /// Whether no round has ended since the seeds, or the former members, were set.
+    pub(super) fn is_first_round(&self, former_members: bool) -> bool {
+        let side = self.search.as_ref().and_then(|it| it.side.as_ref()).filter(|_| former_members);
+        side.or(self.search.as_ref()).is_some_and(|search| search.rounds == 0 && search.failed == 0)
     }
 
     /// Whether the seeds are to be joined with replay.
@@ -167,6 +236,9 @@ impl Swim {
 
     /// A round has ended.
     pub(crate) fn on_seeds_tried(&mut self, cx: &mut Context, members: &Members, ended: JoinOutcome) {
+        if self.is_side_round(&ended) {
+            return self.plan_side_round(cx, members);
+        }
         let Some(search) = &mut self.search else { return };
         search.running = false;
         let retries = if bug!(cx, HurriesRetries) { search.failed.into() } else { search.retries() };
@@ -182,15 +254,9 @@ impl Swim {
     fn plan_round(&mut self, cx: &mut Context, members: &Members, is_lost: bool) -> Option<Duration> {
         let alone = !members.others_alive();
         let search = self.search.as_mut()?;
-        let wait = search.interval().saturating_mul(intervals(alone, search.rounds));
-        let first = FIRST_WAIT.saturating_mul(1 << search.failed.min(16));
-        let wait = if alone { wait.min(first) } else { wait };
+        let wait = search.end_round(alone);
         let shorter = if is_lost { search.pause_while_lost(cx, members) } else { None };
         let wait = shorter.map_or(wait, |it| it.min(wait));
-        (search.rounds, search.failed) = match alone {
-            true => (0, search.failed.saturating_add(1)),
-            false => (search.rounds.saturating_add(1), 0),
-        };
         search.waited = if alone { search.waited.saturating_add(wait) } else { Duration::ZERO };
         // Jitter, for hosts that started together.
         cx.timers.set_tick(Tick::Seeds, cx.now + wait + cx.rng.part_of(wait / 8));

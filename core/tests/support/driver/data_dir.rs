@@ -85,6 +85,29 @@ pub fn a_restarted_member_gets_only_the_events_that_it_missed<H: Host>() {
     assert_eq!(next::<H>(&mut events, user_event), "missed");
 }
 
+pub fn a_member_rejoins_after_a_leave_unless_it_forgets_its_cluster<H: Host>() {
+    let (dir, config_b) = (tempfile::tempdir().unwrap(), config("b"));
+    let (a, _) = H::start(config("a"), Options::default());
+    let (mut b, _) = H::start(config_b.clone(), in_dir(dir.path()));
+    H::wait(b.join(vec![a.local_addr().to_string()], false)).unwrap();
+    for _ in 0..2 {
+        H::wait(b.leave_and_shutdown()).unwrap();
+        b = H::start(config_b.clone(), in_dir(dir.path())).0;
+        until_alive(&b, "a");
+    }
+    H::wait(b.leave_and_shutdown()).unwrap();
+    let mut forgetful = in_dir(dir.path());
+    forgetful.forget_cluster_on_leave = true;
+    // The first run leaves the same file as version 0.6.0 did. The second must not return to the old cluster either.
+    for options in [forgetful, in_dir(dir.path())] {
+        let (b, _) = H::start(config_b.clone(), options);
+        // An event waits for the first attempt to join.
+        H::wait(b.user_event("started", "", false)).unwrap();
+        assert_eq!(b.view().len(), 1);
+        H::wait(b.shutdown()).unwrap();
+    }
+}
+
 pub fn a_retired_gossip_key_does_not_come_back<H: Host>() {
     let (dir, mut config) = (tempfile::tempdir().unwrap(), config("a"));
     let [old, new, spare] = [1, 2, 0].map(|byte| Bytes::from(vec![byte; 16]));
@@ -99,8 +122,11 @@ pub fn a_retired_gossip_key_does_not_come_back<H: Host>() {
     assert!(next::<H>(&mut events, warning).starts_with("Ignoring a configured gossip key"));
     H::wait(node.shutdown()).unwrap();
     config.security.keys = vec![spare, new];
-    let (_node, mut events) = H::start(config, in_dir(dir.path()));
+    let (node, mut events) = H::start(config, in_dir(dir.path()));
     assert!(next::<H>(&mut events, warning).starts_with("Ignoring the configured primary gossip key"));
+    assert!(
+        next::<H>(&mut node.subscribe(), warning).starts_with("Ignoring the configured primary gossip key")
+    );
 }
 
 pub fn a_directory_has_one_member_at_a_time<H: Host>() {
@@ -149,6 +175,7 @@ pub fn failed_writes_are_reported_and_retried<H: Host>() {
     let error = H::wait(node.set_property("shard", "6")).unwrap_err().to_string();
     assert!(error.contains("registrations.log"), "{error}");
     assert!(next::<H>(&mut events, warning).starts_with("Cannot write registrations"));
+    assert!(next::<H>(&mut node.subscribe(), warning).starts_with("Cannot write registrations"));
     fs::remove_dir(obstacle).unwrap();
     wait::until("writes work again", || H::wait(node.set_property("shard", "7")).is_ok());
     H::wait(node.shutdown()).unwrap();
@@ -172,6 +199,7 @@ macro_rules! data_dir_tests {
             $host:
             a_whole_cluster_restarts_without_seeds,
             a_restarted_member_gets_only_the_events_that_it_missed,
+            a_member_rejoins_after_a_leave_unless_it_forgets_its_cluster,
             a_retired_gossip_key_does_not_come_back,
             a_directory_has_one_member_at_a_time,
             unusable_files_and_options_are_rejected,
