@@ -1,5 +1,7 @@
 //! Runs a Tidings cluster member inside your program, on tokio.
 //!
+//! For a complete sharded service, see the `rate_limiter` example and its outline in the README.
+//!
 //! This member publishes a property, joins a cluster, and sends a request to the member that owns a key:
 //!
 //! ```no_run

@@ -4,6 +4,7 @@ mod api;
 mod guide;
 mod hits;
 mod member;
+mod rate_limiter;
 mod replay;
 mod services;
 mod shards;
