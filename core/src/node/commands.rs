@@ -66,22 +66,15 @@ impl Node {
                 return deferred.until_sent(cx, &cluster.members, token, &[Class::Member]);
             }
             Command::ForceLeave { node, prune } => {
-                return serf.force_leave(cx, cluster, swim, token, &node, prune);
+                return serf.force_leave(cx, cluster, token, &node, prune);
             }
-            Command::Remove { node, prune } => return serf.remove(cx, cluster, swim, token, &node, prune),
+            Command::Remove { node, prune } => return serf.remove(cx, cluster, token, &node, prune),
             Command::Announce { name, payload, coalesce, within } => {
-                return serf.send_tracked_event(
-                    cx,
-                    cluster,
-                    swim,
-                    token,
-                    (&name, &payload, coalesce),
-                    within,
-                );
+                return serf.send_tracked_event(cx, cluster, token, (&name, &payload, coalesce), within);
             }
             Command::Examine => return serf.examine(cx, cluster, swim, token),
             Command::UserEvent { name, payload, coalesce } => {
-                match serf.issue_event(cx, cluster, swim, &name, &payload, coalesce) {
+                match serf.issue_event(cx, cluster, &name, &payload, coalesce) {
                     Ok(_) => {
                         return deferred.until_sent(
                             cx,
@@ -93,9 +86,9 @@ impl Node {
                     Err(error) => Err(error),
                 }
             }
-            Command::Query(params) => return serf.command_query(cx, cluster, swim, token, &params),
-            Command::Respond { id, payload } => serf.respond(cx, cluster, swim, id, &payload),
-            Command::Decline { id } => serf.decline(cx, cluster, swim, id),
+            Command::Query(params) => return serf.command_query(cx, cluster, token, &params),
+            Command::Respond { id, payload } => serf.respond(cx, cluster, id, &payload),
+            Command::Decline { id } => serf.decline(cx, cluster, id),
             Command::UpdateTags { delete, set, replace } => {
                 let tags = edited_tags(&cluster.members.local.tags, delete, set, replace);
                 return or_reply(cx, token, |cx| serf.update_tags(cx, cluster, swim, token, tags));
@@ -109,7 +102,7 @@ impl Node {
                 serf.reconnect_now(cx, &cluster.members, &mut cluster.transport);
                 Ok(Reply::Done)
             }
-            Command::Keys(keys) => return serf.command_keys(cx, cluster, swim, token, &keys),
+            Command::Keys(keys) => return serf.command_keys(cx, cluster, token, &keys),
             Command::Encrypt(encryption) => {
                 let done = cluster.transport.packets.encrypt(cx, &encryption);
                 Arc::make_mut(config).security.clone_from(&cx.config.security);

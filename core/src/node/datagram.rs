@@ -142,8 +142,9 @@ impl Node {
         };
         let Node { cx, cluster, swim, serf, registry, .. } = self;
         let handled = match kind {
-            SerfType::Leave => Leave::decode(body)
-                .map(|leave| (Class::Intent, serf.on_leave_intent(cx, cluster, swim, &leave))),
+            SerfType::Leave => {
+                Leave::decode(body).map(|leave| (Class::Intent, serf.on_leave_intent(cx, cluster, &leave)))
+            }
             SerfType::Join => Join::decode(body)
                 .map(|join| (Class::Intent, serf.on_join_intent(cx, &mut cluster.members, &join))),
             // During a join, gossip may overtake the push/pull reply that separates old events from new ones. Events
@@ -154,11 +155,11 @@ impl Node {
             SerfType::Query => Query::decode(body)
                 .map(|query| (Class::Query, serf.on_query(cx, cluster, swim, from, &query))),
             SerfType::QueryResponse => QueryResponse::decode(body).map(|response| {
-                serf.on_response(cx, cluster, swim, &response);
+                serf.on_response(cx, cluster, &response);
                 (Class::Query, false)
             }),
             SerfType::Relay => Relay::decode(body).map(|relay| {
-                serf.on_relay(cx, cluster, swim, from, &relay);
+                serf.on_relay(cx, cluster, from, &relay);
                 (Class::Query, false)
             }),
             SerfType::Registry => match registry {
@@ -177,7 +178,7 @@ impl Node {
         };
         // A message too large for a packet came over a stream, and its sender distributes it.
         if is_new && encoded.len() <= cluster.transport.message_max(cx) {
-            serf.broadcast(cx, cluster, swim, class, owned(encoded), None);
+            serf.broadcast(cx, cluster, class, owned(encoded), None);
         }
     }
 }

@@ -218,7 +218,7 @@ impl Node {
                     let refused = self.cx.metrics.refused;
                     self.on_user_message(peer, body, &encoded);
                     let good = self.cx.metrics.refused == refused;
-                    self.serf.on_arrived(&mut self.cx, &mut self.cluster, &mut self.swim, &encoded, good);
+                    self.serf.on_arrived(&mut self.cx, &mut self.cluster, &encoded, good);
                 }
                 self.cluster.transport.drop_stream(&mut self.cx, id);
             }

@@ -173,9 +173,9 @@ impl Node {
                 result,
             ),
             Input::Persisted { id, result } => {
-                let Node { cx, cluster, swim, serf, registry, .. } = self;
+                let Node { cx, cluster, serf, registry, .. } = self;
                 match (WriteId::from(id), registry) {
-                    (WriteId::Keyring(_), _) => serf.on_persisted(cx, cluster, swim, id, result),
+                    (WriteId::Keyring(_), _) => serf.on_persisted(cx, cluster, id, result),
                     (WriteId::Events(number), _) => serf.on_events_noted(cx, number),
                     (WriteId::Registrations(number), Some(registry)) => {
                         registry.on_persisted(cx, number, &result);
@@ -432,10 +432,10 @@ impl Node {
                 WriteId::Events(number) => serf.on_events_noted(cx, number),
                 WriteId::Registrations(_) => registry.iter_mut().for_each(|it| it.on_write_overdue(cx)),
                 WriteId::Keyring(_) => {
-                    serf.on_persisted(cx, cluster, swim, id, Err("writing the keyring took too long".into()))
+                    serf.on_persisted(cx, cluster, id, Err("writing the keyring took too long".into()))
                 }
             },
-            Key::OpenQuery(id) => serf.on_query_over(cx, cluster, swim, id),
+            Key::OpenQuery(id) => serf.on_query_over(cx, cluster, id),
             Key::PendingQuery(id) => serf.on_pending_over(id),
             Key::Large(hash) => serf.on_large_due(cx, &cluster.members, &mut cluster.transport, hash),
             Key::Transfers => serf.send_transfers(cx, &cluster.members, &mut cluster.transport),
@@ -454,11 +454,11 @@ impl Node {
                 }
             }
             Key::Wait(waiter) => serf.on_broadcast_done(cx, cluster, swim, waiter, false),
-            Key::Removals => serf.on_removals(cx, cluster, swim),
+            Key::Removals => serf.on_removals(cx, cluster),
             Key::StuckLeaving(name) => {
                 serf.on_stuck_leaving(cx, &cluster.members, &mut cluster.transport, &name)
             }
-            Key::RepeatLeave => serf.repeat_leave_intent(cx, cluster, swim),
+            Key::RepeatLeave => serf.repeat_leave_intent(cx, cluster),
             Key::Batch => registry.iter_mut().for_each(|it| it.send_batches(cx, cluster)),
             Key::Fallback => self.fall_back_to_tcp(),
             Key::OverdueRecords => registry.iter_mut().for_each(|it| it.on_records_overdue(cx, cluster)),

@@ -53,7 +53,7 @@ impl Node {
                 }
             }
             Notice::Departed(name) => {
-                serf.on_departed(cx, cluster, swim, &name);
+                serf.on_departed(cx, cluster, &name);
                 swim.seek_if_alone(cx, &cluster.members);
                 swim.seek_if_seed(cx, &cluster.members, &name);
                 if let Some(registry) = registry
@@ -82,7 +82,7 @@ impl Node {
             Notice::OwnNameClaimed => {
                 deferred.on_name_taken(cx, &cluster.members.local.name);
                 cluster.members.on_rival_alive();
-                serf.on_own_name_claimed(cx, cluster, swim);
+                serf.on_own_name_claimed(cx, cluster);
             }
             Notice::OwnNameConfirmed => registry
                 .iter_mut()
@@ -134,7 +134,7 @@ fn on_join_ended(
     ended: JoinOutcome,
 ) {
     if ended.contacted > 0 && ended.announce && !serf.leaving.is_leaving() {
-        serf.announce_join(cx, cluster, swim);
+        serf.announce_join(cx, cluster);
     }
     if ended.seeds {
         return swim.on_seeds_tried(cx, &cluster.members, ended);

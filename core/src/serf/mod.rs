@@ -211,13 +211,12 @@ impl Serf {
         &mut self,
         cx: &mut Context,
         cluster: &mut Cluster,
-        swim: &mut Swim,
         class: Class,
         bytes: Bytes,
         waiter: Option<Waiter>,
     ) {
         if bytes.len() > cluster.transport.message_max(cx) {
-            return self.offer(cx, cluster, swim, &bytes);
+            return self.offer(cx, cluster, &bytes);
         }
         let mut depth_max = depth_max(&cx.config, &cluster.members);
         if bug!(cx, DoublesLimits) {
@@ -254,7 +253,7 @@ impl Serf {
                 reply(cx, token, if in_time { Ok(Reply::Done) } else { Err(late) })
             }
             Some(Wait::Leave) => self.leave_on(cx, cluster, swim),
-            Some(Wait::Receipts(tally)) => self.request_receipts(cx, cluster, swim, waiter, tally),
+            Some(Wait::Receipts(tally)) => self.request_receipts(cx, cluster, waiter, tally),
             None => {}
         }
     }

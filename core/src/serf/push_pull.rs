@@ -15,7 +15,6 @@ use crate::interface::time::Time;
 use crate::members::member::{Member, Status};
 use crate::serf::events::dedup::EVENTS_PER_TIME_MAX;
 use crate::serf::{Serf, user_message};
-use crate::swim::Swim;
 use crate::wire::serf_message::{Join, Leave, PushPull, UserEvent, encode_push_pull};
 
 impl Serf {
@@ -55,7 +54,6 @@ impl Serf {
         &mut self,
         cx: &mut Context,
         cluster: &mut Cluster,
-        swim: &mut Swim,
         state: &PushPull<'_>,
         ignore_old: bool,
     ) {
@@ -82,7 +80,7 @@ impl Serf {
             if cluster.members.get(node).is_none_or(|member| member.status != Status::Left) {
                 ltime = LamportTime(ltime.0.saturating_add(1));
             }
-            self.merge_leave(cx, cluster, swim, &Leave { ltime, node, prune: false });
+            self.merge_leave(cx, cluster, &Leave { ltime, node, prune: false });
         }
         for (node, ltime) in statuses().filter(|(node, _)| !left.contains(node)) {
             self.on_join_intent(cx, &mut cluster.members, &Join { ltime, node });
@@ -117,10 +115,10 @@ impl Serf {
 
     /// Applies a leave from a peer's state. If the member is alive here, one side is outdated, so the intent is
     /// gossiped for the member to refute. (Serf does not, and may show a returned member as leaving until it restarts.)
-    fn merge_leave(&mut self, cx: &mut Context, cluster: &mut Cluster, swim: &mut Swim, leave: &Leave<'_>) {
+    fn merge_leave(&mut self, cx: &mut Context, cluster: &mut Cluster, leave: &Leave<'_>) {
         let lives = cluster.members.get(leave.node).is_some_and(|member| member.status == Status::Alive);
-        if self.on_leave_intent(cx, cluster, swim, leave) && lives {
-            self.broadcast(cx, cluster, swim, Class::Intent, user_message(|out| leave.encode(out)), None);
+        if self.on_leave_intent(cx, cluster, leave) && lives {
+            self.broadcast(cx, cluster, Class::Intent, user_message(|out| leave.encode(out)), None);
         }
     }
 }

@@ -279,7 +279,7 @@ impl Node {
             Ok((state, departures)) => {
                 let departures = departures.filter(|_| shares_departures(&self.cx.config));
                 let absent = departures.and_then(|it| self.merge_departures(&it, id));
-                self.serf.merge_state(&mut self.cx, &mut self.cluster, &mut self.swim, &state, ignore_old);
+                self.serf.merge_state(&mut self.cx, &mut self.cluster, &state, ignore_old);
                 self.serf.resend_prunes(
                     &mut self.cx,
                     &self.cluster.members,

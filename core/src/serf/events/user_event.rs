@@ -10,7 +10,6 @@ use crate::interface::event::UserEvent;
 use crate::interface::lamport::LamportTime;
 use crate::serf::events::dedup::DedupResult;
 use crate::serf::{Serf, user_message};
-use crate::swim::Swim;
 use crate::wire::limits::LARGE_MAX;
 use crate::wire::serf_message as serf;
 
@@ -20,7 +19,6 @@ impl Serf {
         &mut self,
         cx: &mut Context,
         cluster: &mut Cluster,
-        swim: &mut Swim,
         name: &str,
         payload: &Bytes,
         coalesce: bool,
@@ -44,7 +42,7 @@ impl Serf {
             self.flush_events(cx);
         }
         let ltime = message.ltime;
-        self.broadcast(cx, cluster, swim, Class::Event, bytes, None);
+        self.broadcast(cx, cluster, Class::Event, bytes, None);
         Ok(ltime)
     }
 

@@ -106,7 +106,7 @@ impl Serf {
         theirs: &Departures<'_>,
     ) {
         for prune in theirs.pruned().take(PRUNED_MAX) {
-            self.merge_prune(cx, cluster, swim, &prune);
+            self.merge_prune(cx, cluster, &prune);
         }
         for departure in theirs.departed().take(LISTED_MAX) {
             if *departure.node.name == *cluster.members.local.name {
@@ -117,7 +117,7 @@ impl Serf {
         }
     }
 
-    fn merge_prune(&mut self, cx: &mut Context, cluster: &mut Cluster, swim: &mut Swim, prune: &Prune<'_>) {
+    fn merge_prune(&mut self, cx: &mut Context, cluster: &mut Cluster, prune: &Prune<'_>) {
         let Prune { name, ltime, remaining } = *prune;
         let is_outdated = match cluster.members.view().get(name) {
             Some(member) => !member.has_departed() || member.status_ltime >= ltime,
@@ -132,7 +132,7 @@ impl Serf {
         }
         if cx.witness(&mut self.clocks.member, ltime) {
             self.record_prune_until(cx.now + remaining.min(longest_retention(&cx.config)), name, ltime);
-            self.on_leave_intent(cx, cluster, swim, &Leave { ltime, node: name, prune: true });
+            self.on_leave_intent(cx, cluster, &Leave { ltime, node: name, prune: true });
         }
     }
 

@@ -23,34 +23,28 @@ impl Serf {
     ) {
         self.leaving = Leaving::Intent(token);
         self.update_snapshot(cx, |snapshot, now| snapshot.leave(now));
-        if !self.send_leave_intent(cx, cluster, swim, Some(Wait::Leave)) {
+        if !self.send_leave_intent(cx, cluster, Some(Wait::Leave)) {
             self.leave_on(cx, cluster, swim);
         }
     }
 
     /// Returns whether there was a member to send it to.
-    fn send_leave_intent(
-        &mut self,
-        cx: &mut Context,
-        cluster: &mut Cluster,
-        swim: &mut Swim,
-        wait: Option<Wait>,
-    ) -> bool {
+    fn send_leave_intent(&mut self, cx: &mut Context, cluster: &mut Cluster, wait: Option<Wait>) -> bool {
         let me = cluster.members.local.name.clone();
         let leave = Leave { ltime: self.clocks.member.now(), node: &me, prune: false };
         self.clocks.member.increment();
-        self.on_leave_intent(cx, cluster, swim, &leave);
+        self.on_leave_intent(cx, cluster, &leave);
         if !cluster.members.others_alive() {
             return false;
         }
         let waiter = wait.map(|wait| self.wait(cx, wait));
-        self.broadcast(cx, cluster, swim, Class::Intent, user_message(|out| leave.encode(out)), waiter);
+        self.broadcast(cx, cluster, Class::Intent, user_message(|out| leave.encode(out)), waiter);
         true
     }
 
     /// The intent of a node that has just returned can overtake its alive message, which then cancels the intent.
-    pub(crate) fn repeat_leave_intent(&mut self, cx: &mut Context, cluster: &mut Cluster, swim: &mut Swim) {
-        self.send_leave_intent(cx, cluster, swim, None);
+    pub(crate) fn repeat_leave_intent(&mut self, cx: &mut Context, cluster: &mut Cluster) {
+        self.send_leave_intent(cx, cluster, None);
     }
 
     pub(crate) fn announce_dead(
@@ -76,7 +70,7 @@ impl Serf {
             Leaving::Joining(token) => {
                 self.leave_unannounced(cx, &mut cluster.members, token, LeaveOutcome::Unconfirmed);
                 if !cluster.members.local.is_name_in_doubt() {
-                    self.send_leave_intent(cx, cluster, swim, None);
+                    self.send_leave_intent(cx, cluster, None);
                     swim.leave(cx, cluster, None);
                 }
             }

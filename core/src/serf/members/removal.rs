@@ -28,7 +28,6 @@ use crate::serf::queries::open_queries::QueryPurpose;
 use crate::serf::queries::send::retry_filter;
 use crate::serf::queries::tallies::RemovalTally;
 use crate::serf::{Serf, Wait, user_message};
-use crate::swim::Swim;
 use crate::swim::joining::push_pull::return_to;
 use crate::wire::serf_message::Leave;
 
@@ -97,7 +96,6 @@ impl Serf {
         &mut self,
         cx: &mut Context,
         cluster: &mut Cluster,
-        swim: &mut Swim,
         token: Token,
         node: &str,
         prune: bool,
@@ -105,7 +103,7 @@ impl Serf {
         let is_known = cluster.members.view().get(node).is_some();
         let waiter = (is_known && cluster.members.others_alive())
             .then(|| self.wait(cx, Wait::Command { token, late: CommandError::RemovalTimedOut }));
-        self.broadcast_leave(cx, cluster, swim, node, prune, waiter);
+        self.broadcast_leave(cx, cluster, node, prune, waiter);
         if !is_known {
             reply(cx, token, Err(CommandError::UnknownMember(node.into())));
         } else if waiter.is_none() {
@@ -120,7 +118,6 @@ impl Serf {
         &mut self,
         cx: &mut Context,
         cluster: &mut Cluster,
-        swim: &mut Swim,
         token: Token,
         node: &str,
         prune: bool,
@@ -132,7 +129,7 @@ impl Serf {
             return reply(cx, token, Err(error));
         }
         if cluster.members.view().get(node).is_some() {
-            self.broadcast_leave(cx, cluster, swim, node, prune, None);
+            self.broadcast_leave(cx, cluster, node, prune, None);
         }
     }
 
@@ -142,7 +139,6 @@ impl Serf {
         &mut self,
         cx: &mut Context,
         cluster: &mut Cluster,
-        swim: &mut Swim,
         node: &str,
         prune: bool,
         waiter: Option<Waiter>,
@@ -150,11 +146,11 @@ impl Serf {
         let prune_now = prune && cluster.members.view().get(node).is_some_and(Member::has_departed);
         let leave = Leave { ltime: self.clocks.member.now(), node, prune: prune_now };
         self.clocks.member.increment();
-        self.on_leave_intent(cx, cluster, swim, &leave);
+        self.on_leave_intent(cx, cluster, &leave);
         if prune && !prune_now && *node != *cluster.members.local.name {
             self.record_prune(cx, node, leave.ltime);
         }
-        self.broadcast(cx, cluster, swim, Class::Intent, user_message(|out| leave.encode(out)), waiter);
+        self.broadcast(cx, cluster, Class::Intent, user_message(|out| leave.encode(out)), waiter);
     }
 
     /// Starts a removal, or merges it with a running one of the same member.
@@ -235,12 +231,12 @@ impl Serf {
     }
 
     /// Sends the queries of all due removals.
-    pub(crate) fn on_removals(&mut self, cx: &mut Context, cluster: &mut Cluster, swim: &mut Swim) {
+    pub(crate) fn on_removals(&mut self, cx: &mut Context, cluster: &mut Cluster) {
         if self.leaving.is_leaving() {
             return self.drop_removals(cx);
         }
         while let Some(name) = self.next_removal().filter(|(at, _)| *at <= cx.now).map(|(_, name)| name) {
-            self.query_status(cx, cluster, swim, &name);
+            self.query_status(cx, cluster, &name);
         }
         self.plan_removals(cx);
     }
@@ -270,7 +266,7 @@ impl Serf {
     }
 
     /// Queries the members for the status of `name`.
-    fn query_status(&mut self, cx: &mut Context, cluster: &mut Cluster, swim: &mut Swim, name: &Name) {
+    fn query_status(&mut self, cx: &mut Context, cluster: &mut Cluster, name: &Name) {
         let Some(removal) = self.non_members().removals.get_mut(name) else { return };
         if *name == cluster.members.local.name
             && removal.waiting.is_empty()
@@ -285,7 +281,7 @@ impl Serf {
         let expected = queried(&cluster.members, name, &removal.open).count();
         let tally = RemovalTally { name: name.clone(), expected, answers: BTreeMap::new() };
         if expected == 0 {
-            return self.on_removal_tally(cx, cluster, swim, tally);
+            return self.on_removal_tally(cx, cluster, tally);
         }
         let params = QueryParams {
             name: CONFLICT_QUERY.into(),
@@ -293,8 +289,7 @@ impl Serf {
             nodes: removal.open.clone(),
             ..QueryParams::default()
         };
-        let Err(error) =
-            self.send_query(cx, cluster, swim, &params, QueryPurpose::Tally(Box::new(tally)), None)
+        let Err(error) = self.send_query(cx, cluster, &params, QueryPurpose::Tally(Box::new(tally)), None)
         else {
             return;
         };
@@ -313,13 +308,7 @@ impl Serf {
     }
 
     /// Evaluates the responses to a removal's query: reports, retries or gives up.
-    pub(crate) fn on_removal_tally(
-        &mut self,
-        cx: &mut Context,
-        cluster: &mut Cluster,
-        swim: &mut Swim,
-        tally: RemovalTally,
-    ) {
+    pub(crate) fn on_removal_tally(&mut self, cx: &mut Context, cluster: &mut Cluster, tally: RemovalTally) {
         if self.leaving.is_leaving() {
             return self.drop_removals(cx);
         }
@@ -353,7 +342,7 @@ impl Serf {
             }
         }
         if !is_over && cx.now < since + GIVE_UP_AFTER {
-            self.resend_removal(cx, cluster, swim, &name, &removal, &differ);
+            self.resend_removal(cx, cluster, &name, &removal, &differ);
             let open = differ.iter().map(|(member, _)| member).chain(&silent);
             removal.open = retry_filter(open.filter(|member| cluster.members.view().get(member).is_some()));
             let next = cx.now + removal.gap;
@@ -372,13 +361,12 @@ impl Serf {
         &mut self,
         cx: &mut Context,
         cluster: &mut Cluster,
-        swim: &mut Swim,
         name: &Name,
         removal: &Removal,
         differ: &[(Name, Status)],
     ) {
         if *name == cluster.members.local.name {
-            self.announce_join(cx, cluster, swim);
+            self.announce_join(cx, cluster);
             // A member that still lacks this node after a second query will not learn of it otherwise.
             let hidden = differ
                 .iter()
@@ -406,7 +394,7 @@ impl Serf {
         // Raising the status time only here would make this node ignore another member's prune.
         let status = cluster.members.get(name).map(Member::status);
         if leave.prune || !matches!(status, Some(Status::Leaving | Status::Left)) {
-            self.on_leave_intent(cx, cluster, swim, &leave);
+            self.on_leave_intent(cx, cluster, &leave);
         }
         let bytes = user_message(|out| leave.encode(out));
         let others = differ
@@ -415,7 +403,7 @@ impl Serf {
         let others: Vec<_> =
             others.filter_map(|(member, _)| cluster.members.get(member).map(Member::addr)).collect();
         if others.len() > DIRECT_MAX {
-            return self.broadcast(cx, cluster, swim, Class::Intent, bytes, None);
+            return self.broadcast(cx, cluster, Class::Intent, bytes, None);
         }
         for to in others {
             cluster.transport.packets.send_direct(cx, to, &bytes);

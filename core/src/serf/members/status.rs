@@ -18,7 +18,6 @@ use crate::members::member::{Member, State, Status};
 use crate::members::table::Members;
 use crate::serf::members::intent::{Intent, IntentKind};
 use crate::serf::{Serf, user_message};
-use crate::swim::Swim;
 use crate::wire::serf_message::{Join, Leave};
 
 /// A member that returns within this time after a failure counts as flapping.
@@ -63,13 +62,7 @@ impl Serf {
     }
 
     /// SWIM reports that a member is dead or has left.
-    pub(crate) fn on_departed(
-        &mut self,
-        cx: &mut Context,
-        cluster: &mut Cluster,
-        swim: &mut Swim,
-        name: &str,
-    ) {
+    pub(crate) fn on_departed(&mut self, cx: &mut Context, cluster: &mut Cluster, name: &str) {
         let Some(member) = noticed(&cluster.members, name) else { return };
         let pruned = self.pruned(name).is_some();
         let (status, kind) = match member.status {
@@ -84,7 +77,7 @@ impl Serf {
         }
         let member = self.set_status(cx, &mut cluster.members, &member, status, member.status_ltime);
         self.emit_member_event(cx, &cluster.members, kind, member.clone());
-        self.stop_expecting(cx, cluster, swim, name);
+        self.stop_expecting(cx, cluster, name);
         if pruned {
             self.erase(cx, &mut cluster.members, &member);
         }
@@ -102,7 +95,6 @@ impl Serf {
         &mut self,
         cx: &mut Context,
         cluster: &mut Cluster,
-        swim: &mut Swim,
         leave: &Leave<'_>,
     ) -> bool {
         if !cx.witness(&mut self.clocks.member, leave.ltime) {
@@ -118,7 +110,7 @@ impl Serf {
             // Unlike Serf, also refute at the same time as this node's last intent: a member that missed that intent
             // accepts the leave, and a prune makes it erase a live node.
             if leave.ltime >= member.status_ltime {
-                self.announce_join(cx, cluster, swim);
+                self.announce_join(cx, cluster);
                 if leave.prune {
                     self.reassert_membership(cx, &cluster.members);
                 }
@@ -190,11 +182,11 @@ impl Serf {
     }
 
     /// Gossips this node's join intent: after a join, and to refute a leave intent.
-    pub(crate) fn announce_join(&mut self, cx: &mut Context, cluster: &mut Cluster, swim: &mut Swim) {
+    pub(crate) fn announce_join(&mut self, cx: &mut Context, cluster: &mut Cluster) {
         let me = cluster.members.local.name.clone();
         let join = Join { ltime: self.clocks.member.now(), node: &me };
         self.on_join_intent(cx, &mut cluster.members, &join);
-        self.broadcast(cx, cluster, swim, Class::Intent, user_message(|out| join.encode(out)), None);
+        self.broadcast(cx, cluster, Class::Intent, user_message(|out| join.encode(out)), None);
     }
 
     /// Forgets a member for good.

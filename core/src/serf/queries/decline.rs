@@ -12,7 +12,6 @@ use crate::members::member::Member;
 use crate::serf::Serf;
 use crate::serf::queries::open_queries::ReturnAddress;
 use crate::serf::queries::tidings_only::emulates_serf;
-use crate::swim::Swim;
 use crate::wire::serf_message::QueryResponse;
 
 /// The IDs of queries have 31 bits.
@@ -29,7 +28,6 @@ impl Serf {
         &mut self,
         cx: &mut Context,
         cluster: &mut Cluster,
-        swim: &mut Swim,
         id: QueryId,
     ) -> Result<Reply, CommandError> {
         let pending = self.pending.get_mut(&id).filter(|pending| pending.deadline > cx.now);
@@ -42,7 +40,7 @@ impl Serf {
         let is_understood =
             back.to == cluster.members.local.addr || cluster.members.get(&back.node).is_some_and(is_tidings);
         if is_understood && !emulates_serf(&cx.config) {
-            self.send_response(cx, cluster, swim, &back, None)?;
+            self.send_response(cx, cluster, &back, None)?;
         }
         Ok(Reply::Done)
     }
@@ -52,12 +50,11 @@ impl Serf {
         &mut self,
         cx: &mut Context,
         cluster: &mut Cluster,
-        swim: &mut Swim,
         decline: &QueryResponse<'_>,
     ) {
         let id = QueryId { ltime: decline.ltime, id: decline.id & !DECLINED };
         if self.open.get_mut(&id).is_some_and(|open| open.awaited.on_reply(decline.from, false)) {
-            self.on_query_over(cx, cluster, swim, id);
+            self.on_query_over(cx, cluster, id);
         }
     }
 }

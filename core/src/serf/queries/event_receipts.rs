@@ -27,7 +27,6 @@ use crate::serf::queries::open_queries::{PING_QUERY, QueryPurpose, ReturnAddress
 use crate::serf::queries::send::retry_filter;
 use crate::serf::queries::tidings_only;
 use crate::serf::{Serf, Wait};
-use crate::swim::Swim;
 
 pub(crate) const QUERY: &str = "_serf_tidings-heard";
 
@@ -106,12 +105,11 @@ impl Serf {
         &mut self,
         cx: &mut Context,
         cluster: &mut Cluster,
-        swim: &mut Swim,
         token: Token,
         (name, payload, coalesce): (&str, &Bytes, bool),
         within: Duration,
     ) {
-        let ltime = match self.issue_event(cx, cluster, swim, name, payload, coalesce) {
+        let ltime = match self.issue_event(cx, cluster, name, payload, coalesce) {
             Ok(ltime) => ltime,
             Err(error) => return reply(cx, token, Err(error)),
         };
@@ -135,7 +133,6 @@ impl Serf {
         &mut self,
         cx: &mut Context,
         cluster: &mut Cluster,
-        swim: &mut Swim,
         waiter: Waiter,
         mut tally: Box<ReceiptTally>,
     ) {
@@ -162,7 +159,7 @@ impl Serf {
         cx.timers.set(Key::Wait(waiter), (cx.now + gap).min(tally.deadline));
         self.waits.insert(waiter, Wait::Receipts(tally));
         // If this fails, as with too many open queries, the next round retries.
-        let _ = self.send_query(cx, cluster, swim, &params, QueryPurpose::Receipts(waiter), None);
+        let _ = self.send_query(cx, cluster, &params, QueryPurpose::Receipts(waiter), None);
     }
 
     /// A member has answered, or acknowledged a ping (`None`).
@@ -201,7 +198,6 @@ impl Serf {
         &mut self,
         cx: &mut Context,
         cluster: &mut Cluster,
-        swim: &mut Swim,
         back: &ReturnAddress,
         payload: &[u8],
     ) {
@@ -215,6 +211,6 @@ impl Serf {
         } else {
             NOT_YET
         };
-        let _ = self.send_response(cx, cluster, swim, back, Some(&[answer]));
+        let _ = self.send_response(cx, cluster, back, Some(&[answer]));
     }
 }

@@ -27,7 +27,6 @@ use crate::serf::queries::tallies::Tally;
 use crate::serf::queries::tidings_only;
 use crate::swim::Swim;
 use crate::swim::detection::diagnostic_probe::{DiagnosticProbe, ROUNDS};
-use crate::transport::Transport;
 
 pub(crate) const QUERY: &str = "_serf_tidings-evidence";
 
@@ -64,7 +63,7 @@ impl Tally for EvidenceTally {
         self.reporters.len() >= self.expected
     }
 
-    fn finish(self: Box<Self>, _: &mut Serf, cx: &mut Context, cluster: &mut Cluster, _: &mut Swim) {
+    fn finish(self: Box<Self>, _: &mut Serf, cx: &mut Context, cluster: &mut Cluster) {
         let known = |member: &Member| KnownMember {
             name: member.name().into(),
             addr: member.addr(),
@@ -95,10 +94,10 @@ impl Serf {
             ..tidings_only::params(QUERY, Bytes::new())
         };
         let tally = EvidenceTally { token, expected, reporters: Vec::new() };
-        if let Err(error) =
-            self.send_query(cx, cluster, swim, &params, QueryPurpose::Tally(Box::new(tally)), None)
-        {
-            reply(cx, token, Err(error));
+        match self.start_query(cx, cluster, &params, QueryPurpose::Tally(Box::new(tally)), None) {
+            Ok((_, Some(back))) => self.answer_evidence(cx, cluster, swim, &back),
+            Ok((_, None)) => {}
+            Err(error) => reply(cx, token, Err(error)),
         }
     }
 
@@ -106,8 +105,7 @@ impl Serf {
     pub(crate) fn answer_evidence(
         &mut self,
         cx: &mut Context,
-        members: &Members,
-        transport: &mut Transport,
+        Cluster { members, transport, .. }: &mut Cluster,
         swim: &mut Swim,
         back: &ReturnAddress,
     ) {
@@ -137,7 +135,7 @@ impl Serf {
                 back.response_overhead(&cluster.members.local.name, limit) + RELAY_OVERHEAD + back.node.len();
             let payload = member_report.clone().encode_within(limit.saturating_sub(taken));
             // An expired query gets no response.
-            let _ = self.respond(cx, cluster, swim, *id, &payload);
+            let _ = self.respond(cx, cluster, *id, &payload);
         }
     }
 

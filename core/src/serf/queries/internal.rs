@@ -22,11 +22,10 @@ use crate::interface::output::{Output, Persist};
 use crate::interface::trace::Decision;
 use crate::members::member::{Member, Status};
 use crate::serf::Serf;
+use crate::serf::queries::event_receipts;
 use crate::serf::queries::keys::{KeyListing, KeyTally, NoKeyring};
 use crate::serf::queries::open_queries::{INTERNAL_PREFIX, PING_QUERY, QueryPurpose, ReturnAddress};
 use crate::serf::queries::tallies::{KeyVote, NameVote};
-use crate::serf::queries::{event_receipts, evidence, large_messages};
-use crate::swim::Swim;
 use crate::wire::serf_message::{self as serf, Pairs};
 
 pub(crate) const CONFLICT_QUERY: &str = "_serf_conflict";
@@ -55,7 +54,7 @@ pub(crate) struct KeyringWrites {
 
 impl Serf {
     /// Starts a vote, because another node claims this node's name.
-    pub(crate) fn on_own_name_claimed(&mut self, cx: &mut Context, cluster: &mut Cluster, swim: &mut Swim) {
+    pub(crate) fn on_own_name_claimed(&mut self, cx: &mut Context, cluster: &mut Cluster) {
         if !cx.config.members.resolve_conflicts || cluster.members.local.is_name_vote_running() {
             return;
         }
@@ -65,7 +64,7 @@ impl Serf {
             ..QueryParams::default()
         };
         let vote = Box::<NameVote>::default();
-        if self.send_query(cx, cluster, swim, &params, QueryPurpose::Tally(vote), None).is_ok() {
+        if self.send_query(cx, cluster, &params, QueryPurpose::Tally(vote), None).is_ok() {
             cluster.members.local.begin_name_vote();
         }
     }
@@ -75,7 +74,6 @@ impl Serf {
         &mut self,
         cx: &mut Context,
         cluster: &mut Cluster,
-        swim: &mut Swim,
         token: Token,
         command: &KeyCommand,
     ) {
@@ -89,9 +87,7 @@ impl Serf {
         serf::KeyRequest { key }.encode(&mut payload);
         let params = QueryParams { name: name.into(), payload: payload.into(), ..QueryParams::default() };
         let vote = KeyVote { token, tally: KeyTally::new(cluster.members.with_status(Status::Alive)) };
-        if let Err(error) =
-            self.send_query(cx, cluster, swim, &params, QueryPurpose::Tally(Box::new(vote)), None)
-        {
+        if let Err(error) = self.send_query(cx, cluster, &params, QueryPurpose::Tally(Box::new(vote)), None) {
             reply(cx, token, Err(error));
         }
     }
@@ -100,7 +96,6 @@ impl Serf {
         &mut self,
         cx: &mut Context,
         cluster: &mut Cluster,
-        swim: &mut Swim,
         from: SocketAddr,
         back: &ReturnAddress,
         query: &serf::Query<'_>,
@@ -111,15 +106,13 @@ impl Serf {
         }
         match query.name {
             PING_QUERY => {}
-            CONFLICT_QUERY => self.answer_conflict(cx, cluster, swim, back, payload),
-            LIST_QUERY => self.answer_list_keys(cx, cluster, swim, back),
-            event_receipts::QUERY => self.answer_receipt_query(cx, cluster, swim, back, payload),
-            evidence::QUERY => self.answer_evidence(cx, &cluster.members, &mut cluster.transport, swim, back),
-            large_messages::OFFER => self.on_offer(cx, cluster, swim, from, back, payload),
+            CONFLICT_QUERY => self.answer_conflict(cx, cluster, back, payload),
+            LIST_QUERY => self.answer_list_keys(cx, cluster, back),
+            event_receipts::QUERY => self.answer_receipt_query(cx, cluster, back, payload),
             // As in Serf, the type byte is skipped unchecked.
             name if is_key_change(name) => {
                 match serf::KeyRequest::decode(payload.get(1..).unwrap_or_default()) {
-                    Ok(request) => self.answer_key_change(cx, cluster, swim, back, name, request.key),
+                    Ok(request) => self.answer_key_change(cx, cluster, back, name, request.key),
                     Err(error) => cx.refuse(from, Refusal::Malformed { what: "key request", error }),
                 }
             }
@@ -131,7 +124,6 @@ impl Serf {
         &mut self,
         cx: &mut Context,
         cluster: &mut Cluster,
-        swim: &mut Swim,
         back: &ReturnAddress,
         name: &[u8],
     ) {
@@ -148,17 +140,11 @@ impl Serf {
             None => serf::ConflictResponse::encode_unknown(&mut answer),
             Some(member) => encode_member(member, &mut answer),
         }
-        let _ = self.send_response(cx, cluster, swim, back, Some(&answer));
+        let _ = self.send_response(cx, cluster, back, Some(&answer));
     }
 
     /// Lists the keys: as many as fit the response.
-    fn answer_list_keys(
-        &mut self,
-        cx: &mut Context,
-        cluster: &mut Cluster,
-        swim: &mut Swim,
-        back: &ReturnAddress,
-    ) {
+    fn answer_list_keys(&mut self, cx: &mut Context, cluster: &mut Cluster, back: &ReturnAddress) {
         let keyring = cluster.transport.packets.keyring();
         let mut answer = Vec::new();
         if keyring.is_empty() {
@@ -176,14 +162,13 @@ impl Serf {
                 return;
             }
         }
-        let _ = self.send_response(cx, cluster, swim, back, Some(&answer));
+        let _ = self.send_response(cx, cluster, back, Some(&answer));
     }
 
     fn answer_key_change(
         &mut self,
         cx: &mut Context,
         cluster: &mut Cluster,
-        swim: &mut Swim,
         back: &ReturnAddress,
         name: &str,
         key: &[u8],
@@ -205,7 +190,7 @@ impl Serf {
             cx.outputs.push_back(Output::Persist(Persist::Keyring { id, keys }));
             return;
         }
-        self.answer_key(cx, cluster, swim, back, result);
+        self.answer_key(cx, cluster, back, result);
     }
 
     /// The keyring was written, or could not be.
@@ -213,13 +198,12 @@ impl Serf {
         &mut self,
         cx: &mut Context,
         cluster: &mut Cluster,
-        swim: &mut Swim,
         id: PersistId,
         result: Result<(), String>,
     ) {
         cx.timers.cancel(&Key::Persist(id));
         if let Some(back) = self.keyring_writes.as_mut().and_then(|writes| writes.waiting.remove(&id)) {
-            self.answer_key(cx, cluster, swim, &back, result);
+            self.answer_key(cx, cluster, &back, result);
         }
     }
 
@@ -227,7 +211,6 @@ impl Serf {
         &mut self,
         cx: &mut Context,
         cluster: &mut Cluster,
-        swim: &mut Swim,
         back: &ReturnAddress,
         result: Result<(), String>,
     ) {
@@ -237,7 +220,7 @@ impl Serf {
         }
         let mut answer = Vec::new();
         serf::KeyResponse::encode(result.is_ok(), message, core::iter::empty(), "", &mut answer);
-        let _ = self.send_response(cx, cluster, swim, back, Some(&answer));
+        let _ = self.send_response(cx, cluster, back, Some(&answer));
     }
 }
 

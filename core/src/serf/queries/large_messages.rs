@@ -169,13 +169,7 @@ pub(super) fn frame_of(message: &[u8]) -> Bytes {
 
 impl Serf {
     /// Disseminates a message of this node that fits no datagram.
-    pub(crate) fn offer(
-        &mut self,
-        cx: &mut Context,
-        cluster: &mut Cluster,
-        swim: &mut Swim,
-        message: &Bytes,
-    ) {
+    pub(crate) fn offer(&mut self, cx: &mut Context, cluster: &mut Cluster, message: &Bytes) {
         let default = self.default_timeout(cx, &cluster.members);
         // How long it is of use.
         let lasts = match (message.get(1).copied().and_then(SerfType::from_u8), &message[2..]) {
@@ -196,7 +190,7 @@ impl Serf {
         let cached = Message { size: offer.size, since: cx.now, stage, requesters: BTreeMap::new() };
         self.large.get_or_insert_default().cache(cx, offer.hash, cached);
         let params = tidings_only::params(OFFER, offer.encode().into());
-        let sent = self.send_query(cx, cluster, swim, &params, QueryPurpose::OneWay, None);
+        let sent = self.send_query(cx, cluster, &params, QueryPurpose::OneWay, None);
         if sent.is_err() {
             cx.metrics.broadcasts_dropped += 1;
         }
@@ -338,14 +332,7 @@ impl Serf {
     }
 
     /// Caches an offered message after it has arrived on a stream and was handled. `good`: no part of it was refused.
-    pub(crate) fn on_arrived(
-        &mut self,
-        cx: &mut Context,
-        cluster: &mut Cluster,
-        swim: &mut Swim,
-        message: &[u8],
-        good: bool,
-    ) {
+    pub(crate) fn on_arrived(&mut self, cx: &mut Context, cluster: &mut Cluster, message: &[u8], good: bool) {
         if self.large.as_ref().is_none_or(|large| large.messages.is_empty()) {
             return;
         }
@@ -365,7 +352,7 @@ impl Serf {
         self.large.get_or_insert_default().cache(cx, offer.hash, cached);
         cx.timers.set(Key::Large(offer.hash), cx.now + RETENTION);
         // Spares the originator a direct push to this node.
-        let _ = self.send_response(cx, cluster, swim, &sender, Some(&[]));
+        let _ = self.send_response(cx, cluster, &sender, Some(&[]));
         for to in requesters.into_keys() {
             self.transfer(
                 cx,

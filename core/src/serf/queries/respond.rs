@@ -20,7 +20,7 @@ use crate::serf::events::dedup::DedupResult;
 use crate::serf::queries::internal::is_key_change;
 use crate::serf::queries::open_queries::{EXPRESSIONS_MAX, INTERNAL_PREFIX, PendingQuery, ReturnAddress};
 use crate::serf::queries::transfer::Transfer;
-use crate::serf::queries::{filter, large_messages, tidings_only};
+use crate::serf::queries::{evidence, filter, large_messages, tidings_only};
 use crate::serf::{Serf, user_message};
 use crate::swim::Swim;
 use crate::transport::Transport;
@@ -35,7 +35,7 @@ const AT_ONCE: usize = 100;
 const APART: Duration = Duration::from_millis(2);
 
 impl Serf {
-    /// Handles a received query. Returns whether to forward it.
+    /// Handles a query from a peer. Returns whether to forward it.
     pub(crate) fn on_query(
         &mut self,
         cx: &mut Context,
@@ -44,29 +44,47 @@ impl Serf {
         from: SocketAddr,
         query: &serf::Query<'_>,
     ) -> bool {
+        let (forwards, unanswered) = self.receive_query(cx, cluster, from, query);
+        match unanswered {
+            Some(back) if query.name == evidence::QUERY => self.answer_evidence(cx, cluster, swim, &back),
+            Some(back) => self.on_offer(cx, cluster, swim, from, &back, query.payload),
+            None => {}
+        }
+        forwards
+    }
+
+    /// Handles a query from any member, and returns whether to forward it. Evidence queries and offers need SWIM, so it leaves
+    /// them to the caller, and returns where they came from.
+    pub(super) fn receive_query(
+        &mut self,
+        cx: &mut Context,
+        cluster: &mut Cluster,
+        from: SocketAddr,
+        query: &serf::Query<'_>,
+    ) -> (bool, Option<ReturnAddress>) {
         if query.name == large_messages::REQUEST && !tidings_only::emulates_serf(&cx.config) {
             // Addressed to this node alone: neither recorded nor forwarded.
             self.on_message_request(cx, &cluster.members, &mut cluster.transport, from, query);
-            return false;
+            return (false, None);
         }
         if let Some(refusal) = fatal_to_peers(query) {
             cx.refuse(from, refusal);
-            return false;
+            return (false, None);
         }
         if !cx.witness(&mut self.clocks.query, query.ltime) {
-            return false;
+            return (false, None);
         }
         match self.queries.offer(self.clocks.query.now(), query.ltime, query.id) {
             DedupResult::Fresh(()) => {}
             DedupResult::TooOld => {
                 cx.metrics.too_old += 1;
-                return false;
+                return (false, None);
             }
-            _ => return false,
+            _ => return (false, None),
         }
         if cluster.gossip.rings.age(cx) > cx.now.since(self.joined) {
             // Digests brought a query from before the join. It could undo a later change, such as the removal of a key.
-            return false;
+            return (false, None);
         }
         cx.metrics.queries += 1;
         self.update_snapshot(cx, |snapshot, now| snapshot.query(now, query.ltime));
@@ -83,7 +101,7 @@ impl Serf {
                 || filter::passes(condition, &cluster.members.local.name, &cluster.members.local.tags)
         });
         if !meant && !bug!(cx, IgnoresFilters) {
-            return pass_on;
+            return (pass_on, None);
         }
         let id = QueryId { ltime: query.ltime, id: query.id };
         let back = ReturnAddress {
@@ -94,14 +112,17 @@ impl Serf {
         };
         if query.flags & serf::Query::ACK != 0 {
             // An ack is small; it always fits.
-            let _ = self.send_response(cx, cluster, swim, &back, None);
+            let _ = self.send_response(cx, cluster, &back, None);
+        }
+        if matches!(query.name, evidence::QUERY | large_messages::OFFER) {
+            return (pass_on, Some(back));
         }
         if query.name.starts_with(INTERNAL_PREFIX) {
-            self.answer_internal(cx, cluster, swim, from, &back, query);
-            return pass_on;
+            self.answer_internal(cx, cluster, from, &back, query);
+            return (pass_on, None);
         }
         self.deliver_query(cx, back, query);
-        pass_on
+        (pass_on, None)
     }
 
     /// Makes room for a query with this deadline, if possible. A full table evicts an answered query, or the one with
@@ -145,7 +166,6 @@ impl Serf {
         &mut self,
         cx: &mut Context,
         cluster: &mut Cluster,
-        swim: &mut Swim,
         id: QueryId,
         payload: &[u8],
     ) -> Result<Reply, CommandError> {
@@ -158,7 +178,7 @@ impl Serf {
             return Err(CommandError::AlreadyResponded);
         }
         let back = pending.back.clone();
-        self.send_response(cx, cluster, swim, &back, Some(payload))?;
+        self.send_response(cx, cluster, &back, Some(payload))?;
         if let Some(pending) = self.pending.get_mut(&id) {
             pending.responded = true;
         }
@@ -192,7 +212,6 @@ impl Serf {
         &mut self,
         cx: &mut Context,
         cluster: &mut Cluster,
-        swim: &mut Swim,
         back: &ReturnAddress,
         payload: Option<&[u8]>,
     ) -> Result<(), CommandError> {
@@ -210,7 +229,7 @@ impl Serf {
             return Err(CommandError::ResponseTooLarge(limit));
         }
         if back.to == cluster.members.local.addr {
-            self.on_response(cx, cluster, swim, &response);
+            self.on_response(cx, cluster, &response);
         } else if bytes.len() - 1 > Self::datagram_max(cx, &cluster.transport) {
             return self.respond_on_stream(cx, &cluster.members, &mut cluster.transport, back, &bytes);
         } else {
@@ -278,7 +297,6 @@ impl Serf {
         &mut self,
         cx: &mut Context,
         cluster: &mut Cluster,
-        swim: &mut Swim,
         from: SocketAddr,
         relay: &serf::Relay<'_>,
     ) {
@@ -303,7 +321,7 @@ impl Serf {
             return cluster.transport.packets.send_direct(cx, to, &message);
         }
         if let Ok(response) = serf::QueryResponse::decode(&relay.inner[1..]) {
-            self.on_response(cx, cluster, swim, &response);
+            self.on_response(cx, cluster, &response);
         }
     }
 }

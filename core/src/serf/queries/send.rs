@@ -20,10 +20,9 @@ use crate::serf::queries::decline::is_decline;
 use crate::serf::queries::expected_replies::{ExpectedReplies, QUERIES_SINCE};
 use crate::serf::queries::filter::check_expression;
 use crate::serf::queries::open_queries::{
-    EXPRESSIONS_MAX, INTERNAL_PREFIX, OpenQuery, PING_QUERY, QueryPurpose,
+    EXPRESSIONS_MAX, INTERNAL_PREFIX, OpenQuery, PING_QUERY, QueryPurpose, ReturnAddress,
 };
 use crate::serf::{Serf, user_message};
-use crate::swim::Swim;
 use crate::wire::serf_message::{self as serf, Filters, encode_filters};
 
 /// Bytes of member names that the node filter of a repeated query may take.
@@ -41,7 +40,6 @@ impl Serf {
         &mut self,
         cx: &mut Context,
         cluster: &mut Cluster,
-        swim: &mut Swim,
         token: Token,
         params: &QueryParams,
     ) {
@@ -49,8 +47,7 @@ impl Serf {
         if internal && !(params.name == PING_QUERY && params.payload.is_empty()) {
             return reply(cx, token, Err(CommandError::ReservedQuery));
         }
-        if let Err(error) = self.send_query(cx, cluster, swim, params, QueryPurpose::Application, Some(token))
-        {
+        if let Err(error) = self.send_query(cx, cluster, params, QueryPurpose::Application, Some(token)) {
             reply(cx, token, Err(error));
         }
     }
@@ -60,11 +57,23 @@ impl Serf {
         &mut self,
         cx: &mut Context,
         cluster: &mut Cluster,
-        swim: &mut Swim,
         params: &QueryParams,
         purpose: QueryPurpose,
         token: Option<Token>,
     ) -> Result<QueryId, CommandError> {
+        self.start_query(cx, cluster, params, purpose, token).map(|(id, _)| id)
+    }
+
+    /// Like [`send_query`](Self::send_query), but also returns what [`receive_query`](Self::receive_query) has left unanswered
+    /// on this node.
+    pub(super) fn start_query(
+        &mut self,
+        cx: &mut Context,
+        cluster: &mut Cluster,
+        params: &QueryParams,
+        purpose: QueryPurpose,
+        token: Option<Token>,
+    ) -> Result<(QueryId, Option<ReturnAddress>), CommandError> {
         if cx.config.protocol < QUERIES_SINCE {
             return Err(CommandError::NotSupported);
         }
@@ -134,9 +143,9 @@ impl Serf {
         if let Some(token) = token {
             reply(cx, token, Ok(Reply::QueryStarted { id, timeout }));
         }
-        self.on_query(cx, cluster, swim, cluster.members.local.addr, &message);
-        self.broadcast(cx, cluster, swim, Class::Query, bytes, None);
-        Ok(id)
+        let (_, unanswered) = self.receive_query(cx, cluster, cluster.members.local.addr, &message);
+        self.broadcast(cx, cluster, Class::Query, bytes, None);
+        Ok((id, unanswered))
     }
 
     /// How long answers are awaited by default (`core/docs/serf.md#queries`).
@@ -151,11 +160,10 @@ impl Serf {
         &mut self,
         cx: &mut Context,
         cluster: &mut Cluster,
-        swim: &mut Swim,
         response: &serf::QueryResponse<'_>,
     ) {
         if is_decline(response) {
-            return self.on_decline(cx, cluster, swim, response);
+            return self.on_decline(cx, cluster, response);
         }
         let id = QueryId { ltime: response.ltime, id: response.id };
         // Bounds the responders, which can hardly outnumber the members.
@@ -191,12 +199,12 @@ impl Serf {
                 let last = open.awaited.on_reply(response.from, response.is_ack());
                 cx.event(Event::Answer(Answer { query: id, kind }));
                 if last {
-                    self.on_query_over(cx, cluster, swim, id);
+                    self.on_query_over(cx, cluster, id);
                 }
             }
             QueryPurpose::Tally(tally) => {
                 if !response.is_ack() && tally.count(cx.now, &cluster.members, &from, payload) {
-                    self.on_query_over(cx, cluster, swim, id);
+                    self.on_query_over(cx, cluster, id);
                 }
             }
             QueryPurpose::Receipts(waiter) => {
@@ -208,28 +216,16 @@ impl Serf {
     }
 
     /// Stops waiting for the replies of a departed member.
-    pub(crate) fn stop_expecting(
-        &mut self,
-        cx: &mut Context,
-        cluster: &mut Cluster,
-        swim: &mut Swim,
-        name: &str,
-    ) {
+    pub(crate) fn stop_expecting(&mut self, cx: &mut Context, cluster: &mut Cluster, name: &str) {
         let over =
             self.open.iter_mut().filter_map(|(id, open)| open.awaited.drop_member(name).then_some(*id));
         for id in over.collect::<Vec<_>>() {
-            self.on_query_over(cx, cluster, swim, id);
+            self.on_query_over(cx, cluster, id);
         }
     }
 
     /// Closes a query, at its deadline or after its last expected reply.
-    pub(crate) fn on_query_over(
-        &mut self,
-        cx: &mut Context,
-        cluster: &mut Cluster,
-        swim: &mut Swim,
-        id: QueryId,
-    ) {
+    pub(crate) fn on_query_over(&mut self, cx: &mut Context, cluster: &mut Cluster, id: QueryId) {
         cx.timers.cancel(&Key::OpenQuery(id));
         let open = self.open.remove(&id);
         debug_assert!(open.is_some(), "a query is closed once, by its deadline or its last answer");
@@ -243,7 +239,7 @@ impl Serf {
                 let after = cx.now.min(open.deadline).since(open.started);
                 cx.event(Event::Answer(Answer { query: id, kind: AnswerKind::Done { after } }));
             }
-            QueryPurpose::Tally(tally) => tally.finish(self, cx, cluster, swim),
+            QueryPurpose::Tally(tally) => tally.finish(self, cx, cluster),
             QueryPurpose::Receipts(_) | QueryPurpose::OneWay => {}
         }
     }

@@ -18,7 +18,6 @@ use crate::members::member::Status;
 use crate::members::table::{Members, Name};
 use crate::serf::Serf;
 use crate::serf::queries::keys::{self, KeyTally};
-use crate::swim::Swim;
 use crate::wire::serf_message::{self as serf, SerfType};
 
 /// Counts the responses to one internal query. The bounds preserve the auto traits of `Node`.
@@ -27,7 +26,7 @@ pub(crate) trait Tally: CloneTally + Debug + Send + Sync + UnwindSafe + RefUnwin
     fn count(&mut self, now: Time, members: &Members, from: &Name, payload: &[u8]) -> bool;
 
     /// Acts on the result when the query closes.
-    fn finish(self: Box<Self>, serf: &mut Serf, cx: &mut Context, cluster: &mut Cluster, swim: &mut Swim);
+    fn finish(self: Box<Self>, serf: &mut Serf, cx: &mut Context, cluster: &mut Cluster);
 }
 
 pub(crate) trait CloneTally {
@@ -64,7 +63,7 @@ impl Tally for KeyVote {
         self.tally.is_complete()
     }
 
-    fn finish(self: Box<Self>, _: &mut Serf, cx: &mut Context, _: &mut Cluster, _: &mut Swim) {
+    fn finish(self: Box<Self>, _: &mut Serf, cx: &mut Context, _: &mut Cluster) {
         let report: Box<KeyReport> = Box::new(self.tally.into_report());
         let result = if report.failure().is_some() {
             Err(CommandError::Keys(report))
@@ -92,7 +91,7 @@ impl Tally for NameVote {
         false
     }
 
-    fn finish(self: Box<Self>, _: &mut Serf, cx: &mut Context, cluster: &mut Cluster, _: &mut Swim) {
+    fn finish(self: Box<Self>, _: &mut Serf, cx: &mut Context, cluster: &mut Cluster) {
         cluster.members.local.end_name_vote();
         let NameVote { responses, matching } = *self;
         if matching < responses / 2 + 1 && !bug!(cx, NeverYields) {
@@ -120,8 +119,8 @@ impl Tally for RemovalTally {
         self.answers.len() >= self.expected
     }
 
-    fn finish(self: Box<Self>, serf: &mut Serf, cx: &mut Context, cluster: &mut Cluster, swim: &mut Swim) {
-        serf.on_removal_tally(cx, cluster, swim, *self);
+    fn finish(self: Box<Self>, serf: &mut Serf, cx: &mut Context, cluster: &mut Cluster) {
+        serf.on_removal_tally(cx, cluster, *self);
     }
 }
 
