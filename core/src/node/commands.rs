@@ -57,7 +57,9 @@ impl Node {
             }
             Command::Leave => return self.leave(token),
             Command::AnnounceRestart => {
-                registry.iter_mut().for_each(|it| it.flush_batches(cx, cluster));
+                if let Some(registry) = registry {
+                    registry.flush_batches(cx, cluster);
+                }
                 swim.announce_restart(cx, cluster);
                 if cx.timers.is_set(&Key::Heartbeat) {
                     // The next run then knows its exact downtime.

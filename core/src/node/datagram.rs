@@ -62,13 +62,17 @@ impl Node {
                 // If hosts advertise the same address, each receives its own pings to the others. After a move, the pings
                 // that test the old address arrive too, if the host still has it.
                 if *ping.node == *cluster.members.local.name && !swim.has_own_claim_in_packet() {
-                    registry.iter_mut().for_each(|it| it.on_reached(cx.now, cluster.members.local.addr));
+                    if let Some(registry) = registry {
+                        registry.on_reached(cx.now, cluster.members.local.addr);
+                    }
                 }
                 swim.on_ping(cx, cluster, from, &ping, serf.ack_payload().as_slice().as_flattened())
             }
             Message::IndirectPing(request) => swim.on_indirect_ping(cx, cluster, from, &request),
             Message::Ack(ack) => {
-                registry.iter_mut().for_each(|it| it.on_reached(cx.now, cluster.members.local.addr));
+                if let Some(registry) = registry {
+                    registry.on_reached(cx.now, cluster.members.local.addr);
+                }
                 if let Some(trip) = swim.on_ack(cx, cluster, from, ack.seq) {
                     serf.on_round_trip(cx, from, &trip, ack.payload);
                 }

@@ -68,13 +68,15 @@ impl Node {
             }
             Purpose::Registry => {
                 let Node { cx, cluster, registry, .. } = self;
-                registry.iter_mut().for_each(|it| it.on_connected(cx, &cluster.transport, id));
+                if let Some(registry) = registry {
+                    registry.on_connected(cx, &cluster.transport, id);
+                }
             }
             Purpose::Request => {
                 let Node { cx, cluster, requests, .. } = self;
-                requests
-                    .iter_mut()
-                    .for_each(|it| it.on_connected(cx, &cluster.members, &cluster.transport, id));
+                if let Some(requests) = requests {
+                    requests.on_connected(cx, &cluster.members, &cluster.transport, id);
+                }
             }
             Purpose::Transfer => {
                 if let Some(message) = self.serf.transferred(id) {
@@ -175,9 +177,9 @@ impl Node {
             }
             None if registry => {
                 let Node { cx, cluster, registry, .. } = self;
-                registry
-                    .iter_mut()
-                    .for_each(|it| it.on_closed(cx, &mut cluster.members, &mut cluster.transport, id));
+                if let Some(registry) = registry {
+                    registry.on_closed(cx, &mut cluster.members, &mut cluster.transport, id);
+                }
             }
             Some(refusal) => self.refuse_stream(id, refusal),
             None if accepted => self.cluster.transport.drop_stream(&mut self.cx, id),
@@ -247,13 +249,15 @@ impl Node {
             }
             (Purpose::Request, StreamMessage::Registry(message)) => {
                 let Node { cx, cluster, requests, .. } = self;
-                requests
-                    .iter_mut()
-                    .for_each(|it| it.on_frame(cx, &cluster.members, &mut cluster.transport, id, message));
+                if let Some(requests) = requests {
+                    requests.on_frame(cx, &cluster.members, &mut cluster.transport, id, message);
+                }
             }
             (Purpose::Ping { seq, .. }, StreamMessage::Ack(ack)) => {
                 if ack.seq == seq {
-                    self.registry.iter_mut().for_each(|it| it.on_called(&mut self.cx));
+                    if let Some(registry) = &mut self.registry {
+                        registry.on_called(&mut self.cx);
+                    }
                     self.swim.on_stream_ack(&mut self.cx, &mut self.cluster, seq);
                     self.swim.on_stream_ack_payload(&mut self.cx, &mut self.cluster, ack.payload);
                 }
@@ -301,7 +305,9 @@ impl Node {
             let refusal = self.cluster.members.not_this_node(ping.node);
             return self.refuse_stream(id, StreamRefusal { refusal, reply: false });
         }
-        self.registry.iter_mut().for_each(|it| it.on_reached(self.cx.now, self.cluster.members.local.addr));
+        if let Some(registry) = &mut self.registry {
+            registry.on_reached(self.cx.now, self.cluster.members.local.addr);
+        }
         ping_back(&mut self.cx, &self.cluster.members, &mut self.cluster.transport, ping);
         self.swim.on_stream_ping(&mut self.cx, &mut self.cluster, ping.source.node);
         let (payload, mut message) =

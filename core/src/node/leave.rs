@@ -36,9 +36,9 @@ impl Node {
                 return serf.leave_unannounced(cx, &mut cluster.members, token, outcome);
             }
             serf.announce_leave(cx, cluster, swim, token);
-            registry
-                .iter_mut()
-                .for_each(|it| it.start_handover(cx, &cluster.members, &mut cluster.transport));
+            if let Some(registry) = registry {
+                registry.start_handover(cx, &cluster.members, &mut cluster.transport);
+            }
         }
         let Some(registry) = registry else { return };
         match serf.leaving {

@@ -64,34 +64,54 @@ impl Node {
             }
             Notice::Updated(name) => {
                 serf.on_updated(cx, &cluster.members, &name);
-                registry.iter_mut().for_each(|it| it.orphan_if_without_registry(cx, &cluster.members, &name));
+                if let Some(registry) = registry {
+                    registry.orphan_if_without_registry(cx, &cluster.members, &name);
+                }
             }
-            Notice::Left(name) => registry.iter_mut().for_each(|it| it.orphan_nodes_of(cx, &name, u64::MAX)),
+            Notice::Left(name) => {
+                if let Some(registry) = registry {
+                    registry.orphan_nodes_of(cx, &name, u64::MAX);
+                }
+            }
             Notice::Forgotten(name) => {
                 if let Some(registry) = registry {
                     registry.on_member_forgotten(name);
                 }
             }
             Notice::Learned(name) => {
-                registry.iter_mut().for_each(|it| it.on_member_learned(cx, cluster, swim, &name))
+                if let Some(registry) = registry {
+                    registry.on_member_learned(cx, cluster, swim, &name);
+                }
             }
-            Notice::Erased(name) => registry.iter_mut().for_each(|it| it.on_member_erased(&name)),
+            Notice::Erased(name) => {
+                if let Some(registry) = registry {
+                    registry.on_member_erased(&name);
+                }
+            }
             Notice::Refuted => {
-                registry.iter_mut().for_each(|it| it.on_refuted(cx, &cluster.members, &cluster.transport))
+                if let Some(registry) = registry {
+                    registry.on_refuted(cx, &cluster.members, &cluster.transport);
+                }
             }
             Notice::OwnNameClaimed => {
                 deferred.on_name_taken(cx, &cluster.members.local.name);
                 cluster.members.on_rival_alive();
                 serf.on_own_name_claimed(cx, cluster);
             }
-            Notice::OwnNameConfirmed => registry
-                .iter_mut()
-                .for_each(|it| it.on_own_name_confirmed(cx, &mut cluster.members, &mut cluster.transport)),
+            Notice::OwnNameConfirmed => {
+                if let Some(registry) = registry {
+                    registry.on_own_name_confirmed(cx, &mut cluster.members, &mut cluster.transport);
+                }
+            }
             Notice::DuplicateFound(name) => {
-                registry.iter_mut().for_each(|it| it.on_duplicate_found(cx, &name))
+                if let Some(registry) = registry {
+                    registry.on_duplicate_found(cx, &name);
+                }
             }
             Notice::ConflictResolved(name) => {
-                registry.iter_mut().for_each(|it| it.on_name_settled(cx, cluster, swim, &name))
+                if let Some(registry) = registry {
+                    registry.on_name_settled(cx, cluster, swim, &name);
+                }
             }
             Notice::JoinEnded(ended) => {
                 if let Some(registry) =
@@ -105,21 +125,34 @@ impl Node {
                 on_join_ended(cx, cluster, swim, serf, deferred, ended);
             }
             Notice::UdpFailed(peer) => {
-                registry.iter_mut().for_each(|it| it.on_udp_failed(cx, &cluster.members, peer.clone()))
+                if let Some(registry) = registry {
+                    registry.on_udp_failed(cx, &cluster.members, peer.clone());
+                }
             }
             Notice::RepairFailed(peer) => {
-                registry.iter_mut().for_each(|it| it.on_repair_failed(cx, &cluster.members, peer.clone()))
+                if let Some(registry) = registry {
+                    registry.on_repair_failed(cx, &cluster.members, peer.clone());
+                }
             }
             Notice::SessionFailed { id, peer, reason } => {
-                registry.iter_mut().for_each(|it| {
-                    it.on_stream_failed(cx, &mut cluster.members, &mut cluster.transport, id, peer, &reason)
-                });
+                if let Some(registry) = registry {
+                    registry.on_stream_failed(
+                        cx,
+                        &mut cluster.members,
+                        &mut cluster.transport,
+                        id,
+                        peer,
+                        &reason,
+                    );
+                }
             }
             Notice::TransferFailed(id) => {
                 serf.on_transfer_over(cx, &cluster.members, &mut cluster.transport, id, true)
             }
             Notice::RequestFailed { id, reason } => {
-                requests.iter_mut().for_each(|it| it.on_failed(cx, &mut cluster.transport, id, &reason));
+                if let Some(requests) = requests {
+                    requests.on_failed(cx, &mut cluster.transport, id, &reason);
+                }
             }
         }
     }

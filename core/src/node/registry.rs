@@ -127,9 +127,9 @@ impl Node {
         if call == CallOut::Refute {
             swim.raise_incarnation(cx, cluster);
             request_ping(cx, &cluster.members, &mut cluster.transport);
-            registry
-                .iter_mut()
-                .for_each(|it| it.push_reachability_check(cx, &cluster.members, &mut cluster.transport));
+            if let Some(registry) = registry {
+                registry.push_reachability_check(cx, &cluster.members, &mut cluster.transport);
+            }
         }
         start_push_pull(cx, &cluster.members, &mut cluster.transport);
     }

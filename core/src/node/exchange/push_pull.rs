@@ -185,14 +185,16 @@ impl Node {
         };
         let Node { cx, cluster, swim, registry, .. } = self;
         swim.stream_done(cx, &mut cluster.transport, id, itself);
-        registry.iter_mut().for_each(|it| it.on_push_pull_answered(cx));
+        if let Some(registry) = registry {
+            registry.on_push_pull_answered(cx);
+        }
         if join.is_some() && !itself {
             exchange_after_join(cx);
         }
         if expected.is_none() {
-            registry.iter_mut().for_each(|it| {
-                it.on_peer_digest(cx, &mut cluster.members, &mut cluster.transport, peer, digest)
-            });
+            if let Some(registry) = registry {
+                registry.on_peer_digest(cx, &mut cluster.members, &mut cluster.transport, peer, digest);
+            }
         } else if !itself {
             // The peer has not seen this node's state yet. If the stream table is full, a periodic push/pull brings it.
             let _ = cluster.transport.dial(cx, peer, Purpose::Reconnect);
