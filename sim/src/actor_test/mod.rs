@@ -34,7 +34,7 @@ type Check<A> = dyn Fn(&Cluster<ActorRider<A>>) -> Result<(), Violation> + Sync;
 ///
 /// Each seed calls random members in bursts, ten times a second on average. The calls continue for 5 seconds after the
 /// faults have ended, so that they notice lost data. The test then waits for the cluster to converge, calls every member
-/// again, and [requires replies](Self::require_replies) within 5 seconds. This is the default script:
+/// again, and [requires replies](Self::require_replies). This is the default script:
 ///
 /// ```toml
 #[doc = include_str!("default.toml")]
@@ -172,9 +172,11 @@ impl<A: Actor<Call: Clone, CallReply: Clone>> ActorTest<A> {
 
     /// Sets whether the service must recover from the faults. Default: `true`.
     ///
-    /// Once the cluster has converged, each member must reply to at least one new call. If some members stay down, one
-    /// reply from any member is enough, and without a majority none is required. With the default script and a
-    /// [`Model`](crate::history::Model), one of those calls must also have a known outcome. Turn this off for a service
+    /// Once the cluster has converged, each member must reply to at least one new call. While one has not, the test keeps
+    /// calling for two more minutes. If some members stay down, one
+    /// reply from any member is enough, and without a majority none is required. With a
+    /// [`Model`](crate::history::Model), one of those calls, on any member, must also have a known outcome, unless the script can take
+    /// a member's data away. Turn this off for a service
     /// that rightly gives no replies, or only on some members.
     ///
     /// In a larger cluster, only the first 16 members get these calls. A script with a `core` requires no replies, because its
@@ -193,7 +195,8 @@ impl<A: Actor<Call: Clone, CallReply: Clone>> ActorTest<A> {
     /// Sets how much real time may pass without any virtual time passing. Default: 2 minutes.
     ///
     /// After that time, [`run`](Self::run) prints the seed and **ends the test process,** because it cannot stop a thread
-    /// that hangs. If you replay a single seed, it only prints, so that you can use a debugger.
+    /// that hangs. If you replay a single seed, it only prints, so that you can use a debugger. A seed that is still making
+    /// progress after that time is named too, but continues.
     ///
     /// # Panics
     /// If the timeout is less than a second.

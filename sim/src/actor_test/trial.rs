@@ -24,6 +24,10 @@ use crate::world::World;
 const TAIL: Duration = Duration::from_secs(5);
 /// Calls to each member after the cluster has converged. There are several, because some kinds may need no reply.
 const LATE_CALLS: usize = 8;
+/// While a member has replied to none of them, all members get twice as many again, and this much more time. A call may wait for
+/// another one, as in a queue, or for a timer.
+const EXTRA_WAITS: [Duration; 4] =
+    [TAIL, Duration::from_secs(15), Duration::from_secs(40), Duration::from_secs(60)];
 /// In a large cluster, that many calls go only to the first members.
 const LATE_MEMBERS_MAX: usize = 16;
 /// The chance that a call closely follows the previous one, so that the two race.
@@ -39,6 +43,7 @@ struct PlannedCall<C> {
     at: Option<Time>,
     host: HostId,
     call: C,
+    number: u64,
 }
 
 /// A finished run.
@@ -83,14 +88,27 @@ impl<A: Actor<Call: Clone, CallReply: Clone>> ActorTest<A> {
                 at: Some(Time::ZERO + at),
                 host: rng.index(script.members),
                 call: (self.make_call)(&mut rng, number),
+                number,
             });
         }
-        for host in (0..LATE_CALLS).flat_map(|_| 0..script.members.min(LATE_MEMBERS_MAX)) {
-            let number = calls.len() as u64 + 1;
-            let mut rng = SeededRng::of(seed, Purpose::Work, STREAM).part(number);
-            calls.push(PlannedCall { at: None, host, call: (self.make_call)(&mut rng, number) });
-        }
+        calls.extend(self.plan_late_calls(script, seed, calls.len() as u64 + 1, LATE_CALLS));
         calls
+    }
+
+    /// Plans `count` calls for each member, numbered from `first`.
+    fn plan_late_calls(
+        &self,
+        script: &Script,
+        seed: u64,
+        first: u64,
+        count: usize,
+    ) -> Vec<PlannedCall<A::Call>> {
+        let hosts = (0..count).flat_map(|_| 0..script.members.min(LATE_MEMBERS_MAX));
+        let plan = |(host, number)| {
+            let mut rng = SeededRng::of(seed, Purpose::Work, STREAM).part(number);
+            PlannedCall { at: None, host, call: (self.make_call)(&mut rng, number), number }
+        };
+        hosts.zip(first..).map(plan).collect()
     }
 
     fn trial(
@@ -121,16 +139,24 @@ impl<A: Actor<Call: Clone, CallReply: Clone>> ActorTest<A> {
             let core = end_fault_phase(&mut cluster, &scenario.script);
             self.make_calls(&mut cluster, after)?;
             await_members(&mut cluster, &scenario.script, core.clone())?;
-            let late = self.make_calls(&mut cluster, late)?;
+            let mut next = late.last().map_or(0, |call| call.number + 1);
+            let mut late = self.make_calls(&mut cluster, late)?;
             cluster.try_run(TAIL)?;
+            // The hosts outside a script's core keep their faults.
+            let requires_replies = self.requires_replies && core.is_none();
+            for wait in EXTRA_WAITS {
+                if !requires_replies || verdicts::silent_members(&cluster, &late).is_empty() {
+                    break;
+                }
+                let more = self.plan_late_calls(&scenario.script, seed, next, 2 * LATE_CALLS);
+                next += more.len() as u64;
+                late.extend(self.make_calls(&mut cluster, &more)?);
+                cluster.try_run(wait)?;
+            }
             finish_expectations(&mut cluster)?;
             let result = (self.check)(&cluster);
-            // The hosts outside a script's core keep their faults.
-            if self.requires_replies
-                && core.is_none()
-                && result.as_ref().err().is_none_or(Violation::is_unknown)
-            {
-                verdicts::recovery(&cluster, &late, self.is_default_scenario)?;
+            if requires_replies && result.as_ref().err().is_none_or(Violation::is_unknown) {
+                verdicts::recovery(&cluster, &late, &scenario.script)?;
             }
             result
         });
@@ -149,7 +175,7 @@ impl<A: Actor<Call: Clone, CallReply: Clone>> ActorTest<A> {
         cluster: &mut Cluster<ActorRider<A>>,
         calls: &[PlannedCall<A::Call>],
     ) -> Result<Vec<(HostId, CallId)>, Violation> {
-        let make = |PlannedCall { at, host, call }: &PlannedCall<A::Call>| {
+        let make = |PlannedCall { at, host, call, .. }: &PlannedCall<A::Call>| {
             cluster.try_run(at.map_or(self.interval, |at| at.since(cluster.now())))?;
             Ok((*host, cluster.call(*host, call.clone())))
         };

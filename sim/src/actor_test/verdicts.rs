@@ -7,24 +7,24 @@ use tidings_core::actor::CallId;
 
 use crate::actor::ActorRider;
 use crate::expect::names;
+use crate::faults::{Fault, FaultKind, RestartMode};
 use crate::harness::cluster::Cluster;
 use crate::net::HostId;
+use crate::script::Script;
 use crate::timeline::{Entry, Timeline};
 use crate::watch::Violation;
+use crate::workload::Task;
 
 /// The name of the violation for a service that does not recover.
 pub(super) const RECOVERY: &str = "recovery";
 /// Events that are shown before the first difference.
 const CONTEXT: usize = 5;
 
-/// Requires replies to the `calls` that were made after the cluster had converged.
-///
-/// If `has_all_data` is false, the script may have taken disks away, after which a service may rightly refuse all calls.
-pub(super) fn recovery<A: Actor>(
+/// The running members that have replied to none of the `calls`, unless the members that are down can explain that.
+pub(super) fn silent_members<A: Actor>(
     cluster: &Cluster<ActorRider<A>>,
     calls: &[(HostId, CallId)],
-    has_all_data: bool,
-) -> Result<(), Violation> {
+) -> Vec<HostId> {
     let (running, all) = (cluster.living(), cluster.hosts().len());
     let mut has_replied = BTreeMap::<HostId, bool>::new();
     for (host, id) in calls.iter().filter(|(host, _)| running.contains(host)) {
@@ -33,11 +33,35 @@ pub(super) fn recovery<A: Actor>(
     let silent = Vec::from_iter(has_replied.iter().filter(|(_, has)| !**has).map(|(host, _)| *host));
     // A service may wait for a majority, or for the one member that owns a key.
     let is_excused = 2 * running.len() <= all || running.len() < all && silent.len() < has_replied.len();
+    if is_excused { Vec::new() } else { silent }
+}
+
+/// Whether a script can take a member's data away, after which a service may rightly reject all calls.
+fn can_lose_data(script: &Script) -> bool {
+    let loses_disk = |fault: &Fault| match fault.what {
+        FaultKind::Crash { comes_back, .. }
+        | FaultKind::CrashAt { comes_back, .. }
+        | FaultKind::PowerLoss { comes_back, .. } => comes_back != RestartMode::WithState,
+        FaultKind::RestartAlone { .. } | FaultKind::ReuseAddress { .. } | FaultKind::Replace { .. } => true,
+        _ => false,
+    };
+    script.fault.iter().any(loses_disk)
+        || script.work.iter().any(|it| matches!(it.what, Task::Start { .. } | Task::Double { .. }))
+}
+
+/// Requires replies to the `calls` that were made after the cluster had converged.
+pub(super) fn recovery<A: Actor>(
+    cluster: &Cluster<ActorRider<A>>,
+    calls: &[(HostId, CallId)],
+    script: &Script,
+) -> Result<(), Violation> {
+    let silent = silent_members(cluster, calls);
+    let is_whole = cluster.living().len() == cluster.hosts().len() && !can_lose_data(script);
     let check = cluster.world.timeline.as_ref().and_then(|it| it.last_history_check());
     let first = calls.first().map(|(_, id)| *id);
-    let what = if !silent.is_empty() && !is_excused {
+    let what = if !silent.is_empty() {
         format!("{} replied to no call", names(cluster, &silent))
-    } else if has_all_data && running.len() == all && check.is_some_and(|it| it.last_known < first) {
+    } else if is_whole && check.is_some_and(|it| it.last_known < first) {
         "no call had a known outcome".to_owned()
     } else {
         return Ok(());

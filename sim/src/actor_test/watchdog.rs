@@ -24,6 +24,7 @@ struct Watched {
     /// The run's virtual time in nanoseconds. The run drops it at its end.
     clock: Weak<AtomicU64>,
     last_time: u64,
+    looks: u32,
     idle_looks: u32,
 }
 
@@ -32,7 +33,7 @@ impl Watchdog {
     pub(super) fn watch(&self, seed: u64) -> Arc<AtomicU64> {
         let (clock, mut runs) = (Arc::default(), self.0.lock().unwrap_or_else(PoisonError::into_inner));
         runs.retain(|run| run.clock.strong_count() > 0);
-        runs.push(Watched { seed, clock: Arc::downgrade(&clock), last_time: 0, idle_looks: 0 });
+        runs.push(Watched { seed, clock: Arc::downgrade(&clock), last_time: 0, looks: 0, idle_looks: 0 });
         clock
     }
 
@@ -47,7 +48,16 @@ impl Watchdog {
             let ((_is_working, ended), replay) = (channel::<()>(), &replay);
             scope.spawn(move || {
                 while ended.recv_timeout(timeout / LOOKS) == Err(RecvTimeoutError::Timeout) {
-                    let Some((seed, at)) = self.look() else { continue };
+                    let (hung, slow) = self.look();
+                    for (seed, at) in slow {
+                        let _ = writeln!(
+                            io::stderr(),
+                            "seed {seed} is slow: it has reached only {at} of virtual time in {timeout:?}. Look for a timer that \
+                             keeps firing immediately.\nto reproduce: {}",
+                            replay(seed)
+                        );
+                    }
+                    let Some((seed, at)) = hung else { continue };
                     // Unlike `eprintln!`, this is not captured, so it survives the exit.
                     let _ = writeln!(
                         io::stderr(),
@@ -66,15 +76,20 @@ impl Watchdog {
         })
     }
 
-    /// Returns the seed and the virtual time of a run that has just been found to hang.
-    fn look(&self) -> Option<(u64, Time)> {
-        let mut found = None;
+    /// Returns the seed and the virtual time of a run that has just been found to hang, and those of the runs that have just
+    /// become slow.
+    fn look(&self) -> (Option<(u64, Time)>, Vec<(u64, Time)>) {
+        let (mut found, mut slow) = (None, Vec::new());
         for run in self.0.lock().unwrap_or_else(PoisonError::into_inner).iter_mut() {
             let Some(time) = run.clock.upgrade().map(|it| it.load(Ordering::Relaxed)) else { continue };
             run.idle_looks =
                 if std::mem::replace(&mut run.last_time, time) == time { run.idle_looks + 1 } else { 0 };
             found = found.or((run.idle_looks == LOOKS).then_some((run.seed, Time::from_nanos(time))));
+            run.looks += 1;
+            slow.extend(
+                (run.looks == LOOKS && run.idle_looks == 0).then_some((run.seed, Time::from_nanos(time))),
+            );
         }
-        found
+        (found, slow)
     }
 }

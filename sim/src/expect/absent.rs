@@ -1,7 +1,8 @@
 //! Follows the observers of an `eventually` that were frozen or down when the others reached the state.
 //!
 //! Skipping them would let a freeze of a millisecond turn a failure into a pass. Each one therefore has to reach the state
-//! after its return, and its deadline moves by the time that it was away.
+//! after its return, and its deadline moves by the time that it was away. If an absence turns out to be too short to explain
+//! anything, the state does not count as reached after all.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -19,18 +20,22 @@ use crate::world::World;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// An observer that is still away this long after the faults have ended is not coming back.
 const GRACE: Duration = Duration::from_secs(1);
+/// A process that is down for less than this still counts as running.
+pub(super) const BRIEF_DOWNTIME: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(super) struct Absentees {
     /// The start and the deadline of the expectation.
     period: (Time, Time),
-    /// When the running observers reached the state, and when one of them first stopped seeing it.
-    reached: Time,
+    /// Since when the running observers have seen the state, and when one of them first stopped seeing it.
+    seen_since: Time,
     lost: Option<Time>,
     /// The longest time that an observer has needed, without the time that it was away.
     longest: Duration,
     next_deadline: Time,
     hosts: BTreeMap<HostId, Absentee>,
+    /// The members that a condition about the running members would select, but for a crash a moment ago, and its time.
+    subjects: BTreeMap<HostId, Time>,
 }
 
 #[derive(Debug)]
@@ -40,6 +45,8 @@ struct Absentee {
     /// The time that it has been down, without the current crash.
     down: Duration,
     down_since: Option<Time>,
+    /// It was already down when the expectation started.
+    is_early: bool,
 }
 
 impl Absentee {
@@ -53,24 +60,52 @@ impl Absentee {
 }
 
 impl Absentees {
-    pub(super) fn new(period: (Time, Time), reached: Time) -> Self {
+    pub(super) fn new(period: (Time, Time), seen_since: Time, reached: Time) -> Self {
         let (longest, next_deadline) = (reached.since(period.0), period.1);
-        Absentees { period, reached, lost: None, longest, next_deadline, hosts: BTreeMap::new() }
+        let (hosts, subjects) = Default::default();
+        Absentees { period, seen_since, lost: None, longest, next_deadline, hosts, subjects }
     }
 
     pub(super) fn add_frozen<R>(&mut self, id: HostId, host: &Host<R>, now: Time) {
         let frozen_before =
             host.stalls.time_frozen(now) - host.stalls.current_freeze(now).min(now.since(self.period.0));
-        self.hosts.insert(id, Absentee { frozen_before, down: Duration::ZERO, down_since: None });
+        self.hosts
+            .insert(id, Absentee { frozen_before, down: Duration::ZERO, down_since: None, is_early: false });
     }
 
     pub(super) fn add_crashed<R>(&mut self, id: HostId, host: &Host<R>, since: Time, now: Time) {
         self.add_frozen(id, host, now);
         self.on_stop(since, id);
+        if since <= self.period.0 {
+            self.hosts.entry(id).and_modify(|it| it.is_early = true);
+            self.next_deadline = self.next_deadline.min(now.max(since + BRIEF_DOWNTIME));
+        }
+    }
+
+    pub(super) fn add_subject(&mut self, id: HostId, since: Time) {
+        self.subjects.insert(id, since);
+        self.next_deadline = self.next_deadline.min(since + BRIEF_DOWNTIME);
+    }
+
+    /// Whether an absence was at least half as long as the others saw the state, if they no longer do.
+    fn has_outlasted(&self, away: Duration) -> bool {
+        self.lost.is_some_and(|at| 2 * away >= at.since(self.seen_since))
+    }
+
+    /// If a host is back from an absence that explains nothing, so that the observers have yet to agree, returns its length.
+    pub(super) fn brief_absence<R: Rider>(&self, world: &World<R>) -> Option<Duration> {
+        let (now, is_back) =
+            (world.now(), |id: &HostId| world.host(*id).node().is_some() && world.host(*id).frozen == 0);
+        if let Some((_, since)) = self.subjects.iter().find(|(id, _)| is_back(id)) {
+            return Some(now.since(*since).min(BRIEF_DOWNTIME));
+        }
+        self.lost?;
+        let returned = self.hosts.iter().filter(|(id, _)| is_back(id));
+        returned.map(|(id, it)| it.time_away(world.host(*id), now)).find(|away| !self.has_outlasted(*away))
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.hosts.is_empty()
+        self.hosts.is_empty() && self.subjects.is_empty()
     }
 
     pub(super) const fn next_deadline(&self) -> Time {
@@ -110,14 +145,20 @@ impl Absentees {
     ) -> Option<String> {
         let (now, end) = (world.now(), self.period.1);
         let last_return = end.max(observers.faults_end) + GRACE;
-        self.next_deadline = Time::MAX;
+        self.subjects.retain(|_, since| now < *since + BRIEF_DOWNTIME);
+        self.next_deadline = self.subjects.values().min().map_or(Time::MAX, |since| *since + BRIEF_DOWNTIME);
         for (id, absentee) in std::mem::take(&mut self.hosts) {
             let (host, is_back) = (world.host(id), observers.includes(world, expected, id));
             let away = absentee.time_away(host, now);
+            if absentee.is_early && absentee.time_down(now) >= BRIEF_DOWNTIME {
+                continue;
+            }
             // A restarted member has not heard what happened while it was down, and need not ever.
             let has_missed_it = 2 * absentee.time_down(now) >= end.since(self.period.0);
-            let has_outlasted_it = self.lost.is_some_and(|at| 2 * away >= at.since(self.reached));
-            if has_missed_it || has_outlasted_it && now >= end + away || !is_back && now >= last_return {
+            if has_missed_it
+                || self.has_outlasted(away) && now >= end + away
+                || !is_back && now >= last_return
+            {
                 excused.insert(id);
                 continue;
             }

@@ -4,6 +4,7 @@ mod absent;
 mod describe;
 mod monitor;
 mod observe;
+mod streaks;
 mod track;
 mod values;
 

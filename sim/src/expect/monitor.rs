@@ -83,7 +83,7 @@ impl Monitor {
         let now = world.now();
         for track in &mut self.tracks {
             if track.finding == Finding::Waiting && track.start() <= now {
-                track.finding = Finding::Active;
+                track.begin(world, &self.observers);
                 track.check(world, &mut self.observers, &self.topics, now, None)?;
             }
             if track.finding == Finding::Active && track.next_look <= now {
@@ -91,7 +91,10 @@ impl Monitor {
             }
             if track.finding == Finding::Active && track.end() <= now {
                 track.check(world, &mut self.observers, &self.topics, now, None)?;
-                track.conclude(world, &mut self.observers, &self.topics)?;
+                // That check may have moved the deadline.
+                if track.end() <= now {
+                    track.conclude(world, &mut self.observers, &self.topics)?;
+                }
             }
         }
         Ok(())
@@ -128,7 +131,11 @@ impl Monitor {
                 }
             }
             Observation::Stopped => {
-                for track in self.tracks.iter_mut().filter(|track| track.finding == Finding::Active) {
+                for track in self
+                    .tracks
+                    .iter_mut()
+                    .filter(|track| matches!(track.finding, Finding::Waiting | Finding::Active))
+                {
                     track.on_stop(world, &mut self.observers, host);
                 }
                 self.observers.forget(host);

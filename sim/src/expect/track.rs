@@ -1,13 +1,16 @@
 //! Follows one expectation through a run.
 
+mod eventually;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use tidings_core::{Incarnation, Member, Time};
 
-use super::absent::Absentees;
+use super::absent::{Absentees, BRIEF_DOWNTIME};
 use super::describe::{Cause, Events, Explanation, Reason};
 use super::observe::{Observers, Seen};
+use super::streaks::{StateDigest, Streaks};
 use super::{Condition, Expectation, Hosts, INVARIANT, InstanceStatus, MemberStatus, Topic};
 use crate::net::HostId;
 use crate::report::alarm::Alarm;
@@ -38,7 +41,7 @@ pub(crate) enum Finding {
 /// What faults have kept an expectation from checking in one run.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Excused {
-    /// The observers that were never checked.
+    /// The observers that were never, or hardly, checked.
     pub(crate) observers: BTreeSet<HostId>,
     /// They are more than half of those that the script names.
     pub(crate) is_majority: bool,
@@ -57,12 +60,19 @@ pub(super) struct Track {
     /// An observer that has yet to reach the state. Until it has, the others need not be read.
     straggler: Option<HostId>,
     /// The digests of each observer's state when it was last read.
-    last_read: BTreeMap<HostId, (u64, u64, usize)>,
+    last_read: BTreeMap<HostId, StateDigest>,
     false_failures: BTreeMap<(String, Incarnation), (Time, HostId)>,
     /// The named observers that were running at some point, or that had reached the state of an `eventually`.
     checked: BTreeSet<HostId>,
     /// When each observer of an `eventually` has crashed, if it had yet to reach the state.
     crashed: BTreeMap<HostId, Time>,
+    /// When each running member last stopped, from shortly before the start on.
+    stopped: BTreeMap<HostId, Time>,
+    /// How long each host had been frozen when the expectation started, if at all.
+    frozen_before: BTreeMap<HostId, Duration>,
+    streaks: Streaks,
+    /// How much brief absences have moved the deadline of an `eventually`.
+    extension: Duration,
     /// Set once all running observers have reached the state, if others were frozen or down.
     absentees: Option<Absentees>,
     /// The earliest time at which all observers of an `always` can have been frozen for too long.
@@ -82,6 +92,10 @@ impl Track {
             false_failures: BTreeMap::new(),
             checked: BTreeSet::new(),
             crashed: BTreeMap::new(),
+            stopped: BTreeMap::new(),
+            frozen_before: BTreeMap::new(),
+            streaks: Streaks::default(),
+            extension: Duration::ZERO,
             absentees: None,
             next_look: if expected.always.is_some() {
                 Time::ZERO + expected.at + FROZEN_MAX
@@ -97,17 +111,38 @@ impl Track {
 
     /// When the expectation must next be [concluded](Self::conclude).
     pub(super) fn end(&self) -> Time {
-        self.absentees.as_ref().map_or(Time::ZERO + self.expected.end(), Absentees::next_deadline)
+        self.absentees
+            .as_ref()
+            .map_or(Time::ZERO + self.expected.end() + self.extension, Absentees::next_deadline)
+    }
+
+    pub(super) fn begin<R: Rider>(&mut self, world: &World<R>, observers: &Observers) {
+        self.finding = Finding::Active;
+        let all = 0..world.hosts().len();
+        if self.expected.eventually.is_some() {
+            self.streaks =
+                Streaks::of(all.filter(|host| observers.could_include(world, &self.expected, *host)));
+        } else {
+            let frozen = all.map(|host| (host, world.host(host).stalls.time_frozen(world.now())));
+            self.frozen_before.extend(frozen.filter(|(_, time)| !time.is_zero()));
+        }
     }
 
     /// A host's process is about to end.
     pub(super) fn on_stop<R: Rider>(&mut self, world: &World<R>, observers: &mut Observers, host: HostId) {
+        if self.finding == Finding::Waiting && world.now() + BRIEF_DOWNTIME <= self.start() {
+            return;
+        }
+        if observers.selects(world, &Hosts::Running, host) {
+            self.stopped.insert(host, world.now());
+        }
         if self.expected.eventually.is_none() || !observers.could_include(world, &self.expected, host) {
             return;
         }
         if let Some(absentees) = &mut self.absentees {
             absentees.on_stop(world.now(), host);
-        } else if self.sees_wrong(world, observers, host) {
+        }
+        if self.finding == Finding::Waiting || self.sees_wrong(world, observers, host) {
             self.crashed.insert(host, world.now());
         } else {
             self.crashed.remove(&host);
@@ -152,56 +187,6 @@ impl Track {
         self.fail(world, world.now(), why)
     }
 
-    /// All running observers have reached the state. The others are checked when they are back.
-    fn on_reached<R: Rider>(&mut self, world: &World<R>, observers: &mut Observers, at: Time) {
-        let mut absentees = Absentees::new((self.start(), self.end()), at);
-        for (host, machine) in world.hosts().iter().enumerate() {
-            if let (None, Some(since)) = (machine.node(), self.crashed.get(&host)) {
-                absentees.add_crashed(host, machine, *since, at);
-            }
-            if !observers.could_include(world, &self.expected, host) {
-                continue;
-            }
-            if machine.frozen > 0 && self.sees_wrong(world, observers, host) {
-                absentees.add_frozen(host, machine, at);
-            } else {
-                self.checked.insert(host);
-            }
-        }
-        self.absentees = Some(absentees);
-        self.finish_if_all_are_back(world, observers);
-    }
-
-    /// Reads the observers after the running ones have reached the state.
-    fn check_absentees<R: Rider>(
-        &mut self,
-        world: &World<R>,
-        observers: &mut Observers,
-        at: Time,
-        stepped: Option<&[HostId]>,
-    ) {
-        let Some(mut absentees) = self.absentees.take() else { return };
-        for host in stepped.map_or_else(|| Vec::from_iter(0..world.hosts().len()), <[_]>::to_vec) {
-            if !self.has_changed(world, host) || !observers.includes(world, &self.expected, host) {
-                continue;
-            }
-            let is_right = !self.sees_wrong(world, observers, host);
-            absentees.on_read(at, host, world.host(host), is_right);
-            if is_right {
-                self.checked.insert(host);
-            }
-        }
-        self.absentees = Some(absentees);
-        self.finish_if_all_are_back(world, observers);
-    }
-
-    fn finish_if_all_are_back<R: Rider>(&mut self, world: &World<R>, observers: &Observers) {
-        if let Some(absentees) = self.absentees.take_if(|it| it.is_empty()) {
-            self.finding = Finding::Reached(absentees.longest_time());
-            self.note_unchecked(world, observers);
-        }
-    }
-
     fn note_unchecked<R: Rider>(&mut self, world: &World<R>, observers: &Observers) {
         // An `eventually` has already counted the running members that it did not wait for.
         let is_running = self.expected.seen_by == Hosts::Running;
@@ -221,8 +206,27 @@ impl Track {
                 && has_subject(*host)
         };
         let named = Vec::from_iter((0..world.hosts().len()).filter(is_named));
-        self.excused.observers.extend(named.iter().filter(|host| !self.checked.contains(host)));
+        let was_checked = |host: HostId| {
+            self.checked.contains(&host)
+                && (self.expected.eventually.is_some() || !self.was_mostly_away(world, host))
+        };
+        let unchecked = Vec::from_iter(named.iter().copied().filter(|host| !was_checked(*host)));
+        self.excused.observers.extend(unchecked);
         self.excused.is_majority = 2 * self.excused.observers.len() > named.len();
+    }
+
+    /// Whether a host was frozen, or down for good, for more than nine tenths of the period that has just ended.
+    fn was_mostly_away<R: Rider>(&self, world: &World<R>, host: HostId) -> bool {
+        let (machine, now) = (world.host(host), world.now());
+        let frozen =
+            machine.stalls.time_frozen(now) - self.frozen_before.get(&host).copied().unwrap_or_default();
+        let down =
+            self.stopped.get(&host).filter(|_| machine.node().is_none()).map(|since| now.since(*since));
+        frozen.max(down.unwrap_or_default()) > now.since(self.start()) / 10 * 9
+    }
+
+    fn is_about_running(&self) -> bool {
+        self.expected.condition().and_then(Condition::members) == Some(&Hosts::Running)
     }
 
     fn unused_topic(&self, topics: &BTreeSet<Topic>) -> Option<Topic> {
@@ -242,9 +246,11 @@ impl Track {
         if stepped.is_none() {
             self.last_read.clear();
         }
+        self.read_streaks(world, observers, at, stepped);
         if self.absentees.is_some() {
-            self.check_absentees(world, observers, at, stepped);
-            return Ok(());
+            let Some(away) = self.check_absentees(world, observers, at, stepped) else { return Ok(()) };
+            self.extension = (self.extension + away).max(world.now().since(Time::ZERO + self.expected.end()));
+            return self.check(world, observers, topics, at, None);
         }
         if self.expected.eventually.is_some() {
             if let Some(stepped) = stepped {
@@ -313,12 +319,13 @@ impl Track {
 
     /// Whether a host's state differs from when this was last asked.
     fn has_changed<R: Rider>(&mut self, world: &World<R>, host: HostId) -> bool {
-        let Some(node) = world.host(host).node().filter(|_| world.host(host).frozen == 0) else {
-            return false;
-        };
-        let state =
-            (node.members().all().digest(), node.registry().records().digest(), self.events.at(host).1);
-        self.last_read.insert(host, state) != Some(state)
+        self.state_of(world, host).is_some_and(|state| self.last_read.insert(host, state) != Some(state))
+    }
+
+    /// `None` if the host is frozen or down.
+    fn state_of<R: Rider>(&self, world: &World<R>, host: HostId) -> Option<StateDigest> {
+        let node = world.host(host).node().filter(|_| world.host(host).frozen == 0)?;
+        Some((node.members().all().digest(), node.registry().records().digest(), self.events.at(host).1))
     }
 
     /// Reads a host even if it is frozen.
@@ -374,8 +381,6 @@ impl Track {
             why.lines.push(remark);
             return self.fail(world, world.now(), why);
         }
-        let is_about_running =
-            self.expected.condition().and_then(Condition::members) == Some(&Hosts::Running);
         let running =
             (0..world.hosts().len()).filter(|host| observers.selects(world, &Hosts::Running, *host)).count();
         let why = if let Some(topic) = self.unused_topic(topics) {
@@ -396,7 +401,7 @@ impl Track {
             self.finding = Finding::Held { false_failures: self.false_failures.len() };
             self.note_unchecked(world, observers);
             return Ok(());
-        } else if is_about_running && running < 2 {
+        } else if self.is_about_running() && running < 2 {
             self.finding = Finding::Skipped;
             return Ok(());
         } else {

@@ -268,6 +268,7 @@ impl<R> Injector<'_, R> {
 
     pub(super) fn activate(&mut self, mut fault: LinkFault) {
         fault.unfired = Some(self.number);
+        fault.lasts = self.planned().fault.lasts.unwrap_or(Duration::MAX);
         let condition = self.net.impose(fault);
         self.planned().undo.push(Undo::Lift(condition));
     }

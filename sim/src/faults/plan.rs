@@ -180,12 +180,14 @@ impl Faults {
     }
 
     /// Rates a fault that is about to begin.
-    fn rate(&mut self, number: usize, now: Time, probe_timeout: Duration) -> Severity {
+    fn rate<R>(&mut self, number: usize, now: Time, hosts: &[Host<R>]) -> Severity {
+        let probe_timeout = hosts.iter().map(|host| host.config.probe.timeout).min().unwrap_or_default();
+        let packet_size = hosts.iter().map(|host| host.config.packet.size).max().unwrap_or_default();
         let (fault, limit) = (&self.planned[number].fault, probe_timeout / DELAY_DIVISOR);
         if fault.what.is_outage() {
             return Severity::Negligible;
         }
-        let mut severity = fault.what.severity(limit);
+        let mut severity = fault.what.severity(limit, packet_size);
         if let Some(lasts) = fault.lasts.filter(|lasts| *lasts <= limit && now >= self.next_brief)
             && fault.what.severity_if_brief() < severity
         {
@@ -239,8 +241,7 @@ impl Faults {
         if self.planned[number].over {
             return None;
         }
-        let probe_timeout = hosts.iter().map(|host| host.config.probe.timeout).min().unwrap_or_default();
-        let (severity, mut picks) = (self.rate(number, script_time, probe_timeout), self.picks(number));
+        let (severity, mut picks) = (self.rate(number, script_time, hosts), self.picks(number));
         let planned = &mut self.planned[number];
         (planned.begun, planned.severity) = (true, severity);
         planned.script_times.0 = Some(script_time);

@@ -3,9 +3,12 @@
 use std::time::Duration;
 
 use super::FaultKind;
+use crate::net::HEADER_BYTES;
 
 /// A fault is small if it delays nothing by more than the probe timeout divided by this.
 pub(super) const DELAY_DIVISOR: u32 = 50;
+/// A delay of up to this many times as much is lossy, and not yet severe.
+const LOSSY_FACTOR: u32 = 10;
 /// Small faults add up. Any beyond this number at once count as severe.
 pub(super) const SMALL_FAULTS_MAX: usize = 4;
 /// A process may be stalled for one part in this many. The same applies to a series of brief faults.
@@ -31,13 +34,14 @@ pub(crate) enum Severity {
 
 impl FaultKind {
     /// The severity of the fault however long it lasts. `limit` is the longest delay that does not matter.
-    pub(super) fn severity(&self, limit: Duration) -> Severity {
+    pub(super) fn severity(&self, limit: Duration, packet_size: usize) -> Severity {
         let is_small = match self {
             Self::Loss { rate, .. } => *rate <= LOSS_MAX,
             Self::Burst { enter, leave, .. } => *enter <= LOSS_MAX && *leave >= 0.5,
             // A truncated datagram arrives, so nothing reports its messages as lost.
             Self::Truncate { rate, .. } if *rate <= LOSS_MAX => return Severity::Lossy,
             Self::DropNth { .. } => true,
+            Self::Mtu { bytes, .. } => *bytes >= packet_size + HEADER_BYTES,
             Self::Duplicate { .. } | Self::Reorder { .. } | Self::Replay { .. } | Self::Delay { .. } => {
                 self.packet_delay() <= limit
             }
@@ -56,7 +60,19 @@ impl FaultKind {
             Self::ClockDrift { ppm, .. } => ppm.unsigned_abs() <= DRIFT_MAX_PPM,
             _ => false,
         };
-        if is_small { Severity::Negligible } else { Severity::Severe }
+        match self {
+            _ if is_small => Severity::Negligible,
+            // Members gossip without waiting for their disks.
+            Self::SlowDisk { .. } | Self::FullDisk { .. } => Severity::Lossy,
+            // Only a few packets get the longest delay of an exponential distribution.
+            Self::Delay { min, mean, .. } if min.saturating_add(*mean) <= limit * LOSSY_FACTOR / 2 => {
+                Severity::Lossy
+            }
+            Self::Duplicate { .. } | Self::Reorder { .. } if self.packet_delay() <= limit * LOSSY_FACTOR => {
+                Severity::Lossy
+            }
+            _ => Severity::Severe,
+        }
     }
 
     /// The severity of the fault if it ends almost at once.
@@ -80,8 +96,7 @@ impl FaultKind {
             | Self::Mend { .. }
             | Self::Reject { .. }
             | Self::ResetStreams { .. }
-            | Self::BlockIo { .. }
-            | Self::FullDisk { .. } => Severity::Lossy,
+            | Self::BlockIo { .. } => Severity::Lossy,
             _ => Severity::Severe,
         }
     }

@@ -151,6 +151,8 @@ pub struct LinkFault {
     write_max: usize,
     /// The number of the scheduled fault that this belongs to, until it first affects a packet.
     pub(crate) unfired: Option<usize>,
+    /// How long the scheduled fault lasts.
+    pub(crate) lasts: Duration,
     draw: SeededRng,
     /// Number of datagrams seen so far: from the protocol (index 0) and from applications (index 1).
     seen: [u64; 2],
@@ -181,6 +183,7 @@ impl LinkFault {
             drops_dials: false,
             write_max: usize::MAX,
             unfired: None,
+            lasts: Duration::MAX,
             draw,
             seen: [0; 2],
             bursts,

@@ -242,6 +242,12 @@ impl Net {
             || self.conditions.iter().all(|(_, condition)| !condition.blocks(from, to, carriage))
     }
 
+    /// Whether a fault that lasts at least `time` blocks or holds the datagrams from one host to another now.
+    pub(crate) fn cuts_off(&self, from: HostId, to: HostId, time: Duration) -> bool {
+        let cuts = |it: &LinkFault| it.blocks(from, to, Transport::Datagram) || it.holds(from, to);
+        !self.is_spared(from, to) && self.conditions.iter().any(|(_, it)| it.lasts >= time && cuts(it))
+    }
+
     /// Whether a firewall refuses new connections from one host to another now.
     pub(crate) fn is_firewalled(&self, from: HostId, to: HostId) -> bool {
         !self.is_spared(from, to) && self.conditions.iter().any(|(_, condition)| condition.rejects(from, to))

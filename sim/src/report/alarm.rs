@@ -10,7 +10,7 @@ use tidings_core::{Cause, Decision, Incarnation, Node, State, Time};
 
 use super::names::Names;
 use crate::machine::host::Host;
-use crate::net::{HostId, Transport};
+use crate::net::HostId;
 use crate::rider::Rider;
 use crate::world::World;
 
@@ -178,13 +178,11 @@ impl AlarmClassifier {
     }
 }
 
-/// Whether datagrams between two hosts are blocked or held in either direction.
+/// Whether datagrams between two hosts are blocked or held in either direction, by a fault that lasts long enough to explain a
+/// missed probe.
 pub(crate) fn apart<R: Rider>(world: &World<R>, a: HostId, b: HostId) -> bool {
-    let net = world.net();
-    !net.is_calm()
-        && [(a, b), (b, a)].iter().any(|(from, to)| {
-            !net.passes(*from, *to, Transport::Datagram) || net.held_by(*from, *to).is_some()
-        })
+    let (net, time) = (world.net(), world.host(a).config().probe.timeout / 2);
+    !net.is_calm() && (net.cuts_off(a, b, time) || net.cuts_off(b, a, time))
 }
 
 /// Returns the entry at `index`, growing the list if needed.

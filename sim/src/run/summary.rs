@@ -90,7 +90,7 @@ struct Met {
     /// In all seeds together.
     excused_failures: usize,
     unchecked: BTreeMap<HostId, usize>,
-    /// Most of the named observers were never checked.
+    /// Most of the named observers were not checked.
     mostly_unchecked: usize,
     /// The state was reached before the first fault, although that began before the deadline.
     before_faults: usize,
@@ -130,7 +130,7 @@ impl Met {
         } else if self.before_faults == self.seeds {
             "was always met before the first fault; move `at` to the fault, or end `within` before it"
         } else if self.mostly_unchecked == self.seeds {
-            "never checked most members in `seen_by`, because they were down or frozen"
+            "did not check most members in `seen_by`, because they were down or frozen"
         } else if expected.never.as_ref().is_some_and(Condition::is_impossible) {
             "cannot fail, because there are never more healthy instances than registered ones"
         } else if forbids && expected.at >= time + AFTERMATH {
@@ -150,7 +150,7 @@ impl Met {
                 .unchecked
                 .iter()
                 .map(|(host, seeds)| format!("n{host} ({seeds} of {} seeds)", self.seeds));
-            text += &format!("; never checked: {}", list(hosts));
+            text += &format!("; not checked: {}", list(hosts));
         }
         text
     }

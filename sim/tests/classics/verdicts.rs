@@ -65,6 +65,28 @@ fn a_service_that_only_returns_errors_after_a_restart_has_not_recovered() {
     let handle: Handler = |cx, id, has_restarted| save_and_reply(cx, id, (!has_restarted).then_some(0));
     let test = local(handle, |cluster| cluster.history().check(Number(0)).unwrap());
     assert!(test.try_seed(0).unwrap_err().what.starts_with("no call had a known outcome"));
+    let script = |mode| {
+        let faults =
+            format!("{{ at = '2s', for = '1s', do.crash = {{ members = 'all', return = '{mode}' }} }}");
+        let restart = "{ at = '6s', for = '1s', do.crash.members = 'all' }";
+        Scenario::parse(&format!("members = 3\ntime = '9s'\nfault = [{faults}, {restart}]")).unwrap()
+    };
+    let test = test.scenario(script("with-state"));
+    assert!(test.try_seed(0).unwrap_err().what.starts_with("no call had a known outcome"));
+    assert_eq!(test.scenario(script("afresh")).try_seed(0), Ok(()));
+}
+
+/// As with a queue or a batch, a reply needs many later calls.
+#[test]
+fn a_service_that_replies_rarely_is_not_accused() {
+    let handle: Handler = |cx, id, _| {
+        let [count] = load(cx, "count");
+        save(cx, "count", &[count + 1]);
+        if count % 50 == 0 {
+            cx.reply(id, Some(0));
+        }
+    };
+    local(handle, |_| {}).run(0..4);
 }
 
 #[test]

@@ -46,7 +46,7 @@ fn a_script_that_tests_nothing_warns_and_fails_only_if_strict() {
         (
             "[[work]]; at = '3s'; do.event = { members = [0], name = 'x' }; [[fault]]; at = '1s'; do.crash.members = [1, 2, 3]; \
              [[expect]]; at = '2s'; within = '5s'; seen_by = 'all'; eventually.event.name = 'x'",
-            "never checked most members",
+            "did not check most members",
         ),
     ] {
         let path = file("empty.toml", &format!("members = 4; time = '20s'; {lines}").replace("; ", "\n"));
@@ -134,7 +134,7 @@ fn the_summary_counts_what_faults_have_excused() {
                  [[expect]]; at = '2s'; seen_by = 'all'; false_failures_max = 0";
     let path = file("excused.toml", &lines.replace("; ", "\n"));
     let summary = text(&sim(&["check", path.to_str().unwrap(), "--seeds", "0..2"]).stderr);
-    for part in ["excused failures of stalled or cut-off members: 2", "never checked: n3 (2 of 2 seeds)"] {
+    for part in ["excused failures of stalled or cut-off members: 2", "not checked: n3 (2 of 2 seeds)"] {
         assert!(summary.contains(part), "{summary}");
     }
     for (fault, is_excused) in
@@ -154,7 +154,12 @@ fn the_summary_names_a_running_observer_that_was_frozen_throughout() {
                  [[expect]]; at = '2s'; for = '5s'; never.membership = { members = [0], status = 'failed' }";
     let path = file("frozen-observer.toml", &lines.replace("; ", "\n"));
     let summary = text(&sim(&["run", path.to_str().unwrap()]).stderr);
-    assert!(summary.contains("never checked: n3 (1 of 1 seeds)"), "{summary}");
+    assert!(summary.contains("not checked: n3 (1 of 1 seeds)"), "{summary}");
+    // One reading at the start is no better.
+    let lines = lines.replace("at = '1s'", "at = '2.001s'") + "; seen_by = [3]";
+    let done =
+        sim(&["run", file("frozen-observer.toml", &lines.replace("; ", "\n")).to_str().unwrap(), "--strict"]);
+    assert!(!done.status.success() && text(&done.stderr).contains("did not check most members"), "{done:?}");
 }
 
 #[test]

@@ -45,7 +45,7 @@ const SCRIPTS: [(&str, &str, &str); 6] = [
 ];
 
 /// Faults that are too short or too weak to matter. `M` selects their members. Those without `for` last until the end.
-const NEGLIGIBLE: [&str; 32] = [
+const NEGLIGIBLE: [&str; 33] = [
     "for = '1ms', do.freeze = { members = M }",
     "for = '1ms', do.suspend = { members = M }",
     "for = '1ms', do.block-io = { members = M }",
@@ -75,6 +75,7 @@ const NEGLIGIBLE: [&str; 32] = [
     "do.replay = { rate = 0.01, after = '1ms', until = '2ms' }",
     "do.truncate = { rate = 0.0001 }",
     "do.drop-nth = { nth = 3 }",
+    "do.mtu = { bytes = 9000 }",
     "do.delay = { min = '1us', mean = '1us' }",
     "do.rate = { bytes_per_second = 100000000, queue_bytes = 10000000 }",
     "do.slow-streams = { bytes_per_second = 100000000 }",
@@ -176,6 +177,63 @@ fn a_negligible_fault_hides_no_bug_from_an_invariant() {
                 "{bug:?}, seed {seed}:\n{text}"
             );
         }
+    }
+}
+
+/// A fault of a millisecond hits the one member that keeps the expectation from being met, at every decisive moment.
+#[test]
+fn an_aimed_fault_does_not_excuse_the_straggler() {
+    let partition = "{ at = '5s', do.partition.shape.apart = [0] }";
+    let event = |at| format!("{{ at = '{at}', do.event = {{ members = [1], name = 'x' }} }}");
+    let service =
+        |at, task| format!("{{ at = '{at}', do.registry.{task} = {{ members = [1], service = 'web' }} }}");
+    for (cause, work, expectation) in [
+        // The others see the state only from 10 s to 15 s.
+        (
+            partition,
+            [service("10s", "register"), service("15s", "deregister")],
+            "eventually.service = { name = 'web', healthy = 1 }",
+        ),
+        // All see the state, but never at the same time.
+        (
+            "{ at = '9s', for = '7s', do.clog.links = { to = [0], both = false } }",
+            [event("10s"), event("12s")],
+            "eventually.event = { name = 'x', count = 1 }",
+        ),
+        (partition, [event("10s"), event("12s")], "eventually.event = { name = 'x' }"),
+        (
+            "{ at = '0s', do.partition.shape.apart = [0] }",
+            [event("10s"), event("12s")],
+            "seen_by = [1, 2], eventually.membership = { members = 'running', status = 'alive' }",
+        ),
+    ] {
+        let times = ["9.9995s", "10s", "11s", "11.9995s", "14.9995s", "19.9995s"];
+        let kinds = ["freeze.members = [0]", "crash.members = [0]", "power-loss.members = [0]"];
+        for (at, kind) in times.into_iter().flat_map(|at| kinds.map(|kind| (at, kind))) {
+            let text = format!(
+                "members = 3\ntime = '30s'\nregistry = {{}}\nwork = [{}]\n\
+                 fault = [{cause}, {{ at = '{at}', for = '3ms', do.{kind} }}]\n\
+                 expect = [{{ at = '10s', within = '10s', {expectation} }}]",
+                work.join(", ")
+            );
+            assert!(unmet(&text, 1).is_some(), "{text}");
+        }
+    }
+}
+
+#[test]
+fn a_brief_cut_at_the_moment_of_a_false_failure_does_not_excuse_it() {
+    let script = |fault: &str| {
+        format!(
+            "members = 3\ntime = '60s'\nconfig.stream_fallback = false\nexpect = [{{ seen_by = [0], false_failures_max = 0 }}]\n\
+             fault = [{{ at = '5s', do.loss = {{ rate = 0.9, links.from = [2] }} }}, {fault}]"
+        )
+    };
+    for seed in 0..5 {
+        let at = Scenario::parse(&script("")).unwrap().run(seed).violation.unwrap().at;
+        let clog =
+            format!("{{ at = '{}us', for = '1ms', do.clog.links.from = [2] }}", at.as_nanos() / 1000 - 1);
+        assert_eq!(Scenario::parse(&script(&clog)).unwrap().run(seed).violation.map(|it| it.at), Some(at));
     }
 }
 
