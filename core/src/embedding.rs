@@ -31,6 +31,8 @@
 ///   never reads the remaining data.
 /// - Report a closed port as [`Refused`](crate::StreamEvent::Refused), so that crashes are detected sooner.
 /// - Take a new seed from the operating system at every start, because encryption nonces are derived from it.
+/// - Report a failed write in [`Input::Persisted`](crate::Input::Persisted), and keep running. The node retries, and a full disk
+///   must not remove a member from its cluster.
 /// - The example resolves hostnames and writes files on the loop's thread. If either is slow, use a separate thread.
 ///
 /// Test your loop with the `tidings-conformance` crate, which names the mistakes that it finds. This example passes all of

@@ -33,6 +33,7 @@ use crate::requests::Requests;
 use crate::resolve::Resolver;
 use crate::runtime::Runtime;
 use crate::stream::{Report, StreamNotice, Streams};
+use crate::task::out_of_line::OutOfLine;
 use crate::task::round_robin::{RoundRobin, only_if, yield_now};
 use crate::task::{CommandWaiter, Request, Shared};
 use crate::udp::Udp;
@@ -45,7 +46,7 @@ const WAKES_MAX: u32 = 16;
 
 /// Everything the node's task owns.
 pub(crate) struct Driver<R: Runtime> {
-    pub(crate) node: Node,
+    pub(crate) node: OutOfLine<Node>,
     pub(crate) actor: Option<Box<dyn AnyActor>>,
     pub(crate) udp: Udp<R::Datagrams>,
     pub(crate) acceptor: Acceptor<R>,
@@ -319,7 +320,7 @@ impl<R: Runtime> Driver<R> {
         let mut requests = std::mem::take(&mut self.pending.requests);
         for request in requests.drain(..) {
             match request {
-                Request::Command { command, waiting } => self.on_command(command, waiting),
+                Request::Command { command, waiting } => self.on_command(command.into_inner(), waiting),
                 Request::Inspect(inspector) => inspector(&self.node),
                 Request::Call(call) => self.on_call(call),
                 Request::LeaveAndShutdown => {

@@ -1,6 +1,7 @@
 //! Starting a node.
 
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use crate::checks::Checks;
 use crate::clock::{Clock, SharedClock, Timer};
 use crate::data_dir::{DataDir, former_members};
 use crate::driver::{Driver, Waiters, feed};
-use crate::error::SpawnError;
+use crate::error::{Error, SpawnError};
 use crate::events::{Events, Publisher};
 use crate::handle::Handle;
 use crate::handle::changes::ChangeNotifier;
@@ -27,6 +28,7 @@ use crate::requests::Requests;
 use crate::resolve::Resolver;
 use crate::runtime::{Bound, Runtime};
 use crate::stream::{Limits, Streams};
+use crate::task::out_of_line::OutOfLine;
 use crate::task::{EndWatcher, Shared, finish_writes, supervise};
 use crate::udp::{Udp, zone};
 
@@ -152,7 +154,7 @@ fn create<R: Runtime>(
     let config = Arc::new(config);
     let clock = Clock::start(&runtime);
     let seed = options.seed.map_or_else(|| runtime.rng_seed(), Ok).map_err(SpawnError::Random)?;
-    let mut node = Node::restore(config.clone(), seed, Time::ZERO, &options.restored)?;
+    let mut node = OutOfLine::new(Node::restore(config.clone(), seed, Time::ZERO, &options.restored)?);
     let counters = Arc::new(Counters::default());
     let (requests, requested) = mpsc::channel(REQUESTS_MAX);
     let (completer, completions) = mpsc::unbounded_channel();
@@ -207,7 +209,9 @@ fn create<R: Runtime>(
         runtime,
         pending: Waiters::default(),
     };
-    let task = supervise(driver.run(), writes, ender);
+    // A boxed future keeps the driver's large destructor out of the code that holds it.
+    let driver: Pin<Box<dyn Future<Output = Error> + Send>> = Box::pin(driver.run());
+    let task = supervise(driver, writes, ender);
     #[cfg(feature = "tracing")]
     let task = tracing::Instrument::instrument(task, tracing::info_span!("node", name = %config.name));
     Ok((handle, subscription, task))

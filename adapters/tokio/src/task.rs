@@ -1,5 +1,6 @@
 //! The link between handles and the node's task: requests, shared state, and how the task ended.
 
+pub(crate) mod out_of_line;
 pub(crate) mod round_robin;
 
 use std::any::Any;
@@ -17,6 +18,7 @@ use tidings_core::registry::RegistryView;
 use tidings_core::{Command, CommandError, Config, Node, Reply, View};
 use tokio::sync::{mpsc, oneshot};
 
+use self::out_of_line::OutOfLine;
 use crate::clock::SharedClock;
 use crate::error::Error;
 use crate::events::AnswerSender;
@@ -27,7 +29,7 @@ use crate::runtime::{Alarm as _, Runtime};
 /// A message from a handle to the node's task.
 pub(crate) enum Request {
     Command {
-        command: Command,
+        command: OutOfLine<Command>,
         waiting: CommandWaiter,
     },
     Inspect(Box<dyn FnOnce(&Node) + Send>),

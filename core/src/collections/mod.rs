@@ -2,5 +2,6 @@
 
 pub(crate) mod btree;
 pub(crate) mod hash;
+pub(crate) mod shared_code;
 #[doc(hidden)]
 pub mod trie;

@@ -6,6 +6,7 @@ use alloc::string::String;
 
 use bytes::BufMut;
 
+use crate::collections::shared_code::InsertAll as _;
 use crate::interface::error::Malformed;
 use crate::wire::msgpack::{Dialect, Reader, Writer};
 
@@ -139,7 +140,7 @@ fn head_len(len: usize, short_max: usize) -> usize {
 
 impl<K: Into<String>, V: Into<String>> FromIterator<(K, V)> for Tags {
     fn from_iter<I: IntoIterator<Item = (K, V)>>(tags: I) -> Self {
-        Tags(tags.into_iter().map(|(key, value)| (key.into(), value.into())).collect())
+        Tags(tags.into_iter().map(|(key, value)| (key.into(), value.into())).insert_all())
     }
 }
 

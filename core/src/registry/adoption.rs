@@ -24,6 +24,7 @@ use super::service::Text;
 use super::state::Registry;
 use super::table::Table;
 use crate::collections::hash;
+use crate::collections::shared_code::InsertAll as _;
 use crate::collections::trie::Record as _;
 use crate::context::{Context, timers};
 use crate::interface::event::Event;
@@ -116,7 +117,8 @@ impl Registry {
     /// adopt. Members without a disk wait until all others have had their turn.
     fn time_until_turn(&self, cx: &Context, members: &Members, orphans: &Orphans) -> Option<Duration> {
         // A former owner that is back without its log has no records to copy.
-        let former: BTreeSet<&str> = orphans.nodes().values().map(|orphan| &*orphan.former_owner).collect();
+        let former: BTreeSet<&str> =
+            orphans.nodes().values().map(|orphan| &*orphan.former_owner).insert_all();
         let is_candidate =
             |it: &&Member| it.status == Status::Alive && it.marked() && !former.contains(it.name());
         members.get(&members.local.name).filter(|me| me.status == Status::Alive)?;

@@ -26,6 +26,7 @@ use super::interner::Interner;
 use super::own::{LocalRecords, Recovered, SavedRecord};
 use super::record::{Key, Kind, Record, Stamp, Update};
 use super::table::Table;
+use crate::collections::shared_code::{InsertAll as _, sort_by_key};
 use crate::context::{Context, timers};
 use crate::interface::command::Token;
 use crate::interface::error::Malformed;
@@ -120,7 +121,7 @@ pub(crate) fn read(bytes: &[u8], seed: u64, texts: &mut Interner) -> Recovered {
         }
     }
     // A torn write can leave checks whose instance was not saved yet, or was already deleted.
-    let keys: BTreeSet<Key> = recovered.records.iter().map(|it| it.update.key().clone()).collect();
+    let keys: BTreeSet<Key> = recovered.records.iter().map(|it| it.update.key().clone()).insert_all();
     recovered.records.retain(|it| match &it.update {
         Update::Put(record) => {
             record.subject().is_none_or(|key| key.kind == Kind::Node || keys.contains(&key))
@@ -219,7 +220,7 @@ impl Journal {
         } else {
             // A crash can tear the write at any entry, and must not leave an instance without its checks.
             let mut changed = Vec::from_iter(changed);
-            changed.sort_by_key(|key| match key.kind {
+            sort_by_key(&mut changed, |key| match key.kind {
                 Kind::Node => 0,
                 Kind::Check if table.get(key).is_some() => 1,
                 Kind::Service => 2,

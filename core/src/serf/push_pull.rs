@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 use core::iter;
 
 use crate::cluster::Cluster;
+use crate::collections::shared_code::InsertAll as _;
 use crate::context::Context;
 use crate::gossip::random::Class;
 use crate::interface::lamport::LamportTime;
@@ -71,7 +72,7 @@ impl Serf {
         let events_max = cx.config.events.buffer.saturating_mul(EVENTS_PER_TIME_MAX);
         let statuses = || state.status_ltimes.clone().take(members_max);
         // A member that left is taken to have left just after its status time.
-        let left: BTreeSet<&str> = state.left_members.clone().take(members_max).collect();
+        let left: BTreeSet<&str> = state.left_members.clone().take(members_max).insert_all();
         for (node, mut ltime) in
             statuses().take_while(|_| !left.is_empty()).filter(|(node, _)| left.contains(node))
         {

@@ -3,6 +3,7 @@
 use alloc::collections::BTreeSet;
 
 use super::baseline::Baseline;
+use crate::collections::shared_code::InsertAll as _;
 use crate::registry::record::{Key, Record, Stamp, Update};
 use crate::registry::service::Text;
 
@@ -32,8 +33,11 @@ impl Receipt {
 
     /// Both sides send everything. That happens in every session if only one of them counts a large former member.
     pub(crate) fn on_full_exchange(&mut self, baseline: &Baseline) {
-        self.unseen =
-            baseline.records().filter(|it| self.covers(it.key(), it.stamp())).map(Record::digest).collect();
+        self.unseen = baseline
+            .records()
+            .filter(|it| self.covers(it.key(), it.stamp()))
+            .map(Record::digest)
+            .insert_all();
     }
 
     pub(crate) fn on_received(&mut self, updates: &[Update]) {

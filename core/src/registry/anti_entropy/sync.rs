@@ -3,7 +3,6 @@
 //! A node that refutes a suspicion syncs immediately, because it may have missed changes. Otherwise, in a cluster of
 //! 1,000, hosts that were cut off for 8 s would wait two minutes or more for their next push/pull.
 
-use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
@@ -449,8 +448,10 @@ impl Registry {
     fn needs_another_peer(&mut self, members: &Members, peer: SocketAddr) -> bool {
         let tried = &mut self.sync.incomplete_peers;
         tried.push(peer);
-        let distinct = tried.iter().collect::<BTreeSet<_>>().len();
-        !self.sync.compared && tried.len() < INCOMPLETE_PEERS_MAX && distinct < members.others_with_registry()
+        let distinct = || (0..tried.len()).filter(|at| !tried[..*at].contains(&tried[*at])).count();
+        !self.sync.compared
+            && tried.len() < INCOMPLETE_PEERS_MAX
+            && distinct() < members.others_with_registry()
     }
 
     /// A stream of the registry has failed.

@@ -5,6 +5,7 @@ use alloc::string::ToString;
 use alloc::vec::Vec;
 
 use super::LocalRecords;
+use crate::collections::shared_code::InsertAll as _;
 use crate::context::Context;
 use crate::interface::lamport::LamportTime;
 use crate::registry::check::{Check, Health};
@@ -50,7 +51,7 @@ impl LocalRecords {
         // An adopter cannot tell which check was lost, so any check of the instance replaces its placeholder.
         let key_of = |id: &Text| Key::new(&self.me, &node, Kind::Check, id);
         let mut placeholders: BTreeSet<Key> =
-            checks.iter().map(|(_, it)| key_of(&placeholder_id(&it.service_id))).collect();
+            checks.iter().map(|(_, it)| key_of(&placeholder_id(&it.service_id))).insert_all();
         for (id, _) in &checks {
             placeholders.remove(&key_of(id));
         }

@@ -11,6 +11,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::{LocalRecords, NODE_MAINTENANCE, Recovered, SERVICE_MAINTENANCE};
+use crate::collections::shared_code::InsertAll as _;
 use crate::context::Context;
 use crate::interface::time::Time;
 use crate::registry::check::{Check, CheckSpec, Health, Probe};
@@ -51,7 +52,7 @@ impl Restored {
         let last_saved = recovered.unconfirmed_after.or_else(|| updates().map(Update::stamp).max())?;
         let unchanged =
             recovered.records.iter().filter(|it| it.is_unconfirmed || recovered.unconfirmed_after.is_none());
-        let unchanged = unchanged.map(|it| it.update.key()).filter(is_registration).cloned().collect();
+        let unchanged = unchanged.map(|it| it.update.key()).filter(is_registration).cloned().insert_all();
         Some(Box::new(Restored { generation: recovered.generation, last_saved, unchanged, until: None }))
     }
 }

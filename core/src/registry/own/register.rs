@@ -6,6 +6,7 @@ use alloc::string::ToString;
 use alloc::vec::Vec;
 
 use super::{LocalRecords, validate};
+use crate::collections::shared_code::InsertAll as _;
 use crate::context::Context;
 use crate::registry::check::{Check, CheckSpec, Health, Probe};
 use crate::registry::command::{RegistryCommand, RegistryError};
@@ -44,7 +45,7 @@ impl LocalRecords {
         let bound: Vec<CheckSpec> =
             checks.into_iter().map(|spec| CheckSpec { service_id: id.clone(), ..spec }).collect();
         bound.iter().try_for_each(|spec| self.check_fits(spec, &"".into(), &service))?;
-        let named: BTreeSet<&Text> = bound.iter().map(|spec| &spec.id).collect();
+        let named: BTreeSet<&Text> = bound.iter().map(|spec| &spec.id).insert_all();
         let others: Vec<Text> =
             self.checks.of_instance(id).filter(|check| !named.contains(*check)).cloned().collect();
         let mut relabeled = self.relabeled_checks(table, &self.me, id, &service);

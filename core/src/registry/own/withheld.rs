@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 
 use super::LocalRecords;
+use crate::collections::shared_code::sort_by_key;
 use crate::context::Context;
 use crate::registry::record::{Kind, Update};
 use crate::registry::table::Table;
@@ -11,7 +12,7 @@ impl LocalRecords {
     pub(crate) fn publish_withheld(&mut self, table: &mut Table) {
         let updates = table.of_owner(&self.me).cloned().map(Update::Put);
         self.outbox.extend(updates.filter(|it| table.withholds(it)));
-        self.outbox.sort_by_key(Update::stamp);
+        sort_by_key(&mut self.outbox, Update::stamp);
         table.is_withholding = false;
     }
 
@@ -19,7 +20,7 @@ impl LocalRecords {
         let keys = table.of_owner(&self.me).map(|it| it.key().clone());
         let mut keys = Vec::from_iter(keys.filter(|it| !it.is_property()));
         // An instance would look healthy without its checks.
-        keys.sort_by_key(|it| it.kind);
+        sort_by_key(&mut keys, |it| it.kind);
         for key in keys {
             match (key.node == self.me, key.kind) {
                 (true, Kind::Service) if !cx.config.registry.reserved.contains(&key.id) => {

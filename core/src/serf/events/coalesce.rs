@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 
 use smallvec::SmallVec;
 
+use crate::collections::shared_code::sort_by_key;
 use crate::config::Coalesce;
 use crate::interface::event::{MemberEvent, MemberEventKind, UserEvent};
 use crate::interface::lamport::LamportTime;
@@ -217,7 +218,7 @@ impl UserCoalescer {
         let pending = core::mem::take(&mut self.pending);
         let mut events: Vec<UserEvent> = pending.into_values().flat_map(|newest| newest.events).collect();
         // Stable: keeps the order of names and arrival within one time.
-        events.sort_by_key(|event| event.ltime);
+        sort_by_key(&mut events, |event| event.ltime);
         events
     }
 }

@@ -6,6 +6,7 @@ use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use crate::collections::shared_code::sort_by;
 use crate::interface::event::UserEvent;
 use crate::interface::lamport::LamportTime;
 use crate::interface::time::Time;
@@ -107,7 +108,7 @@ impl ReorderBuffer {
             }
             let mut events = first.remove().events;
             self.bytes -= events.iter().map(cost).sum::<usize>();
-            events.sort_unstable_by(|a, b| (&a.name, &a.payload).cmp(&(&b.name, &b.payload)));
+            sort_by(&mut events, |a, b| (&a.name, &a.payload).cmp(&(&b.name, &b.payload)));
             delivered.append(&mut events);
             self.skip_to(ltime.next());
             while let Some((since, ltime)) = self.arrivals.front()

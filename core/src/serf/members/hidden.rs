@@ -6,6 +6,7 @@
 use alloc::collections::BTreeSet;
 
 use crate::cluster::Cluster;
+use crate::collections::shared_code::InsertAll as _;
 use crate::context::Context;
 use crate::members::member::{Member, State, Status};
 use crate::serf::{Serf, user_message};
@@ -38,7 +39,7 @@ impl Serf {
         if !knows_others && names.clone().any(|name| name == me) {
             return;
         }
-        let listed: BTreeSet<&str> = names.collect();
+        let listed: BTreeSet<&str> = names.insert_all();
         let can_return = |member: &&Member| {
             let is_tidings = member.identity.keeps_registry() || member.identity.on_rings();
             member.status == Status::Alive && (is_tidings || member.name() == me)

@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 use core::time::Duration;
 
+use crate::collections::shared_code::sort_by_key;
 use crate::config::Config;
 use crate::context::Context;
 use crate::context::timers::Tick;
@@ -53,7 +54,7 @@ impl Serf {
         let mut failed: Vec<_> = failed_members(members)
             .map(|(departed, member)| (departed.age(cx.now), member.clone()))
             .collect();
-        failed.sort_by_key(|(age, _)| Reverse(*age));
+        sort_by_key(&mut failed, |(age, _)| Reverse(*age));
         for (_, member) in failed.into_iter().rev().take(RECONNECTS_MAX) {
             dial_reconnect(cx, transport, &member);
             cx.event(Event::Reconnecting { member });

@@ -11,6 +11,7 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
+use crate::collections::shared_code::InsertAll as _;
 use crate::context::Context;
 use crate::interface::event::QueryId;
 use crate::members::member::{Member, Status};
@@ -62,7 +63,7 @@ impl Serf {
             frame::encode_user(&copy, &mut frame);
             if let Some(open) = self.open.get_mut(&id) {
                 let silent = |name: &&Name| !open.acks.contains(*name) && !open.responses.contains(*name);
-                open.unreached = others.iter().filter(silent).cloned().collect();
+                open.unreached = others.iter().filter(silent).cloned().insert_all();
             }
             (others, deadline, Some(id))
         } else {
@@ -93,5 +94,5 @@ fn named<'a>(query: &serf::Query<'a>) -> Option<BTreeSet<&'a str>> {
     });
     let mut lists = lists.peekable();
     lists.peek()?;
-    Some(lists.flatten().collect())
+    Some(lists.flatten().insert_all())
 }

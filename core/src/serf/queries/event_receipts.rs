@@ -13,6 +13,7 @@ use core::time::Duration;
 use bytes::Bytes;
 
 use crate::cluster::Cluster;
+use crate::collections::shared_code::InsertAll as _;
 use crate::context::timers::Key;
 use crate::context::{Context, reply};
 use crate::gossip::random::Waiter;
@@ -137,7 +138,7 @@ impl Serf {
         mut tally: Box<ReceiptTally>,
     ) {
         let awaited: BTreeSet<Name> =
-            alive(&cluster.members).filter(|name| tally.awaits(name)).cloned().collect();
+            alive(&cluster.members).filter(|name| tally.awaits(name)).cloned().insert_all();
         if cx.now >= tally.deadline || awaited.is_empty() {
             return reply(cx, tally.token, Ok(Reply::Heard(Box::new(tally.report(&cluster.members)))));
         }

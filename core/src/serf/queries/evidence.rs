@@ -8,6 +8,7 @@ use core::cmp::Reverse;
 use bytes::Bytes;
 
 use crate::cluster::Cluster;
+use crate::collections::shared_code::{sort_by, sort_by_key};
 use crate::context::timers::Key;
 use crate::context::trouble_log::{self, ProbeOutcome};
 use crate::context::{Context, reply};
@@ -71,7 +72,7 @@ impl Tally for EvidenceTally {
             testifies: member.identity.keeps_registry(),
         };
         let mut members: Vec<KnownMember> = cluster.members.view().iter().map(known).collect();
-        members.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+        sort_by(&mut members, |a, b| a.name.cmp(&b.name));
         let evidence = Evidence {
             asker: String::from(&*cluster.members.local.name),
             patience: cx.config.probe.timeout,
@@ -155,7 +156,7 @@ impl Serf {
             count: it.count,
         };
         let mut all: Vec<Refused> = cx.trouble_log.refused_senders().iter().map(refused).collect();
-        all.sort_by_key(|refused| Reverse(refused.count));
+        sort_by_key(&mut all, |refused| Reverse(refused.count));
         all.truncate(REFUSED_MAX);
         let mut keys: Vec<u32> = cluster.transport.packets.keyring().keys().map(short_hash).collect();
         keys.truncate(KEYS_MAX);
@@ -214,6 +215,6 @@ fn peers(cx: &Context, probe: &DiagnosticProbe) -> Vec<Peer> {
     let is_tried = |name: &str| probe.targets.iter().any(|target| *target.identity.name == *name);
     let others = cx.trouble_log.peers().filter(|(name, _)| !is_tried(name)).map(|(name, _)| noted(name));
     let mut peers: Vec<Peer> = tried.chain(others).collect();
-    peers.sort_by_key(|peer| Reverse(peer.trouble()));
+    sort_by_key(&mut peers, |peer| Reverse(peer.trouble()));
     peers
 }

@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 
 use regex::bytes::Regex;
 
+use crate::collections::shared_code::InsertAll as _;
 use crate::interface::command::QueryParams;
 use crate::members::member::{Member, Status};
 use crate::members::table::{Members, Name};
@@ -53,7 +54,7 @@ impl ExpectedReplies {
                 })
         };
         let addressed = members.trie().iter().filter(addressed);
-        ExpectedReplies(addressed.map(|member| (member.identity.name.clone(), due)).collect())
+        ExpectedReplies(addressed.map(|member| (member.identity.name.clone(), due)).insert_all())
     }
 
     /// Records an ack or a response; returns whether it was the last one expected.

@@ -14,6 +14,7 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
+use crate::collections::shared_code::InsertAll as _;
 use crate::interface::lamport::LamportTime;
 use crate::interface::output::Persist;
 use crate::interface::time::Time;
@@ -67,7 +68,7 @@ impl Snapshot {
     #[must_use]
     pub fn new(restored: &Restored, rejoin: bool, members_max: usize, now: Time) -> Self {
         Snapshot {
-            alive: restored.alive.iter().map(|(name, addr)| (Arc::from(name.as_str()), *addr)).collect(),
+            alive: restored.alive.iter().map(|(name, addr)| (Arc::from(name.as_str()), *addr)).insert_all(),
             members_max,
             rejoin,
             clock: restored.clock,

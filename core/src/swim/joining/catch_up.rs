@@ -10,6 +10,7 @@ use core::net::SocketAddr;
 use core::time::Duration;
 
 use crate::cluster::Cluster;
+use crate::collections::shared_code::InsertAll as _;
 use crate::collections::trie::Record as _;
 use crate::context::Context;
 use crate::context::timers::Key;
@@ -190,7 +191,7 @@ impl Swim {
             return;
         }
         let listed: BTreeSet<&str> =
-            nodes.map(|it| it.name).filter(|it| members.known(it).is_some()).collect();
+            nodes.map(|it| it.name).filter(|it| members.known(it).is_some()).insert_all();
         for member in live_peers(members).iter().filter(|it| !listed.contains(it.name())) {
             self.verify_departure(cx, member, Some(member.incarnation));
         }

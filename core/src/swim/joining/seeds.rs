@@ -21,6 +21,7 @@ use alloc::vec::Vec;
 use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
 
+use crate::collections::shared_code::InsertAll as _;
 use crate::collections::trie::Record as _;
 use crate::context::Context;
 use crate::context::notice::JoinOutcome;
@@ -286,7 +287,7 @@ impl Swim {
 
 /// Adds the seed addresses that belong neither to this node nor to a live member.
 pub(super) fn add_unknown(members: &Members, join: &mut Join, addrs: Vec<SocketAddr>) {
-    let mut unknown: BTreeSet<_> = addrs.iter().copied().map(endpoint).collect();
+    let mut unknown: BTreeSet<_> = addrs.iter().copied().map(endpoint).insert_all();
     join.itself |= unknown.remove(&endpoint(members.local.addr));
     join.resolved.endpoints.extend(unknown.iter().take(ADDRESSES_MAX));
     if !unknown.is_empty() {
