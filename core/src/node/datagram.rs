@@ -61,10 +61,11 @@ impl Node {
             Message::Ping(ping) => {
                 // If hosts advertise the same address, each receives its own pings to the others. After a move, the pings
                 // that test the old address arrive too, if the host still has it.
-                if *ping.node == *cluster.members.local.name && !swim.has_own_claim_in_packet() {
-                    if let Some(registry) = registry {
-                        registry.on_reached(cx.now, cluster.members.local.addr);
-                    }
+                if *ping.node == *cluster.members.local.name
+                    && !swim.has_own_claim_in_packet()
+                    && let Some(registry) = registry
+                {
+                    registry.on_reached(cx.now, cluster.members.local.addr);
                 }
                 swim.on_ping(cx, cluster, from, &ping, serf.ack_payload().as_slice().as_flattened())
             }

@@ -48,6 +48,7 @@ impl Network {
     /// # Panics
     /// Panics if called outside a tokio runtime.
     #[must_use]
+    #[expect(clippy::disallowed_methods, reason = "the host's wall clock starts at the real time")]
     pub fn host(&self, ip: impl Into<IpAddr>) -> Host {
         let tokio = Tokio::current().expect("an in-memory host must be created within a tokio runtime");
         Host { network: self.clone(), tokio, ip: ip.into(), origin: (SystemTime::now(), Instant::now()) }
