@@ -145,7 +145,8 @@ impl<A: Actor<Call: Clone, CallReply: Clone>> ActorTest<A> {
             // The hosts outside a script's core keep their faults.
             let requires_replies = self.requires_replies && core.is_none();
             for wait in EXTRA_WAITS {
-                if !requires_replies || verdicts::silent_members(&cluster, &late).is_empty() {
+                if !requires_replies || verdicts::silent_members(&cluster, &late, &scenario.script).is_empty()
+                {
                     break;
                 }
                 let more = self.plan_late_calls(&scenario.script, seed, next, 2 * LATE_CALLS);

@@ -24,8 +24,9 @@ const CONTEXT: usize = 5;
 pub(super) fn silent_members<A: Actor>(
     cluster: &Cluster<ActorRider<A>>,
     calls: &[(HostId, CallId)],
+    script: &Script,
 ) -> Vec<HostId> {
-    let (running, all) = (cluster.living(), cluster.hosts().len());
+    let (running, all) = (cluster.living(), script.members);
     let mut has_replied = BTreeMap::<HostId, bool>::new();
     for (host, id) in calls.iter().filter(|(host, _)| running.contains(host)) {
         *has_replied.entry(*host).or_default() |= cluster.reply(*id).is_some();
@@ -55,7 +56,7 @@ pub(super) fn recovery<A: Actor>(
     calls: &[(HostId, CallId)],
     script: &Script,
 ) -> Result<(), Violation> {
-    let silent = silent_members(cluster, calls);
+    let silent = silent_members(cluster, calls, script);
     let is_whole = cluster.living().len() == cluster.hosts().len() && !can_lose_data(script);
     let check = cluster.world.timeline.as_ref().and_then(|it| it.last_history_check());
     let first = calls.first().map(|(_, id)| *id);

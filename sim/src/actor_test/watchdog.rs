@@ -19,6 +19,9 @@ const TESTS_FAILED: i32 = 101;
 #[derive(Default)]
 pub(super) struct Watchdog(Mutex<Vec<Watched>>);
 
+/// A seed, and the virtual time that its run has reached.
+type Progress = (u64, Time);
+
 struct Watched {
     seed: u64,
     /// The run's virtual time in nanoseconds. The run drops it at its end.
@@ -76,9 +79,8 @@ impl Watchdog {
         })
     }
 
-    /// Returns the seed and the virtual time of a run that has just been found to hang, and those of the runs that have just
-    /// become slow.
-    fn look(&self) -> (Option<(u64, Time)>, Vec<(u64, Time)>) {
+    /// Returns a run that has just been found to hang, and those that have just become slow.
+    fn look(&self) -> (Option<Progress>, Vec<Progress>) {
         let (mut found, mut slow) = (None, Vec::new());
         for run in self.0.lock().unwrap_or_else(PoisonError::into_inner).iter_mut() {
             let Some(time) = run.clock.upgrade().map(|it| it.load(Ordering::Relaxed)) else { continue };

@@ -27,9 +27,11 @@ pub(super) const BRIEF_DOWNTIME: Duration = Duration::from_secs(1);
 pub(super) struct Absentees {
     /// The start and the deadline of the expectation.
     period: (Time, Time),
-    /// Since when the running observers have seen the state, and when one of them first stopped seeing it.
+    /// Since when the running observers have seen the state, and when one of them last stopped seeing it, unless all see it again.
     seen_since: Time,
     lost: Option<Time>,
+    /// The running observers that no longer see the state.
+    wrong: BTreeSet<HostId>,
     /// The longest time that an observer has needed, without the time that it was away.
     longest: Duration,
     next_deadline: Time,
@@ -38,20 +40,24 @@ pub(super) struct Absentees {
     subjects: BTreeMap<HostId, Time>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Absentee {
     /// The host's total time frozen before this absence.
     frozen_before: Duration,
     /// The time that it has been down, without the current crash.
     down: Duration,
     down_since: Option<Time>,
-    /// It was already down when the expectation started.
-    is_early: bool,
+    /// The part of `down` that was before the deadline.
+    down_in_time: Duration,
 }
 
 impl Absentee {
     fn time_down(&self, now: Time) -> Duration {
         self.down + self.down_since.map(|since| now.since(since)).unwrap_or_default()
+    }
+
+    fn time_down_before(&self, deadline: Time) -> Duration {
+        self.down_in_time + self.down_since.map(|since| deadline.since(since)).unwrap_or_default()
     }
 
     fn time_away<R>(&self, host: &Host<R>, now: Time) -> Duration {
@@ -62,24 +68,19 @@ impl Absentee {
 impl Absentees {
     pub(super) fn new(period: (Time, Time), seen_since: Time, reached: Time) -> Self {
         let (longest, next_deadline) = (reached.since(period.0), period.1);
-        let (hosts, subjects) = Default::default();
-        Absentees { period, seen_since, lost: None, longest, next_deadline, hosts, subjects }
+        let (wrong, hosts, subjects) = Default::default();
+        Absentees { period, seen_since, lost: None, wrong, longest, next_deadline, hosts, subjects }
     }
 
     pub(super) fn add_frozen<R>(&mut self, id: HostId, host: &Host<R>, now: Time) {
         let frozen_before =
             host.stalls.time_frozen(now) - host.stalls.current_freeze(now).min(now.since(self.period.0));
-        self.hosts
-            .insert(id, Absentee { frozen_before, down: Duration::ZERO, down_since: None, is_early: false });
+        self.hosts.insert(id, Absentee { frozen_before, ..Absentee::default() });
     }
 
     pub(super) fn add_crashed<R>(&mut self, id: HostId, host: &Host<R>, since: Time, now: Time) {
         self.add_frozen(id, host, now);
         self.on_stop(since, id);
-        if since <= self.period.0 {
-            self.hosts.entry(id).and_modify(|it| it.is_early = true);
-            self.next_deadline = self.next_deadline.min(now.max(since + BRIEF_DOWNTIME));
-        }
     }
 
     pub(super) fn add_subject(&mut self, id: HostId, since: Time) {
@@ -125,9 +126,15 @@ impl Absentees {
     /// A running observer was read.
     pub(super) fn on_read<R>(&mut self, now: Time, id: HostId, host: &Host<R>, is_right: bool) {
         let Some(absentee) = self.hosts.get_mut(&id) else {
-            self.lost = self.lost.or((!is_right).then_some(now));
+            if is_right {
+                self.wrong.remove(&id);
+                self.lost = self.lost.filter(|_| !self.wrong.is_empty());
+            } else if self.wrong.insert(id) {
+                self.lost = Some(now);
+            }
             return;
         };
+        absentee.down_in_time = absentee.time_down_before(now.min(self.period.1));
         (absentee.down, absentee.down_since) = (absentee.time_down(now), None);
         if is_right {
             self.longest =
@@ -145,18 +152,22 @@ impl Absentees {
     ) -> Option<String> {
         let (now, end) = (world.now(), self.period.1);
         let last_return = end.max(observers.faults_end) + GRACE;
+        // One observer can lose the state by itself, for example in a restart.
+        let sees_state = |id| {
+            observers.includes(world, expected, id)
+                && !self.hosts.contains_key(&id)
+                && !self.wrong.contains(&id)
+        };
+        let is_gone = !(0..world.hosts().len()).any(sees_state);
         self.subjects.retain(|_, since| now < *since + BRIEF_DOWNTIME);
         self.next_deadline = self.subjects.values().min().map_or(Time::MAX, |since| *since + BRIEF_DOWNTIME);
         for (id, absentee) in std::mem::take(&mut self.hosts) {
             let (host, is_back) = (world.host(id), observers.includes(world, expected, id));
             let away = absentee.time_away(host, now);
-            if absentee.is_early && absentee.time_down(now) >= BRIEF_DOWNTIME {
-                continue;
-            }
             // A restarted member has not heard what happened while it was down, and need not ever.
-            let has_missed_it = 2 * absentee.time_down(now) >= end.since(self.period.0);
+            let has_missed_it = 2 * absentee.time_down_before(now.min(end)) >= end.since(self.period.0);
             if has_missed_it
-                || self.has_outlasted(away) && now >= end + away
+                || is_gone && self.has_outlasted(away) && now >= end + away
                 || !is_back && now >= last_return
             {
                 excused.insert(id);

@@ -126,7 +126,7 @@ impl Monitor {
                 if let Some((classifier, names)) = &mut self.alarms {
                     names.learn(world.host(host).name(), host);
                     if world.host(host).life() > 0 {
-                        classifier.on_start(world.now(), host);
+                        classifier.on_start(world, host);
                     }
                 }
             }
@@ -137,6 +137,9 @@ impl Monitor {
                     .filter(|track| matches!(track.finding, Finding::Waiting | Finding::Active))
                 {
                     track.on_stop(world, &mut self.observers, host);
+                }
+                if let Some((classifier, _)) = &mut self.alarms {
+                    classifier.on_stop(world.now(), host);
                 }
                 self.observers.forget(host);
                 self.has_cluster_changed = true;

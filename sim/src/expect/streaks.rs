@@ -50,8 +50,12 @@ impl Streaks {
         }
     }
 
-    /// Since when the sampled observers that see the state have all seen it.
+    pub(super) fn on_stop(&mut self, host: HostId) {
+        self.0.entry(host).and_modify(|streak| *streak = Streak::default());
+    }
+
+    /// The start of the longest streak. A fault on a single observer does not move it.
     pub(super) fn right_since(&self) -> Option<Time> {
-        self.0.values().filter_map(|streak| streak.right_since).max()
+        self.0.values().filter_map(|streak| streak.right_since).min()
     }
 }

@@ -70,6 +70,8 @@ pub(super) struct Track {
     stopped: BTreeMap<HostId, Time>,
     /// How long each host had been frozen when the expectation started, if at all.
     frozen_before: BTreeMap<HostId, Duration>,
+    /// The observers of an `eventually` at its start.
+    first_observers: BTreeSet<HostId>,
     streaks: Streaks,
     /// How much brief absences have moved the deadline of an `eventually`.
     extension: Duration,
@@ -94,6 +96,7 @@ impl Track {
             crashed: BTreeMap::new(),
             stopped: BTreeMap::new(),
             frozen_before: BTreeMap::new(),
+            first_observers: BTreeSet::new(),
             streaks: Streaks::default(),
             extension: Duration::ZERO,
             absentees: None,
@@ -120,8 +123,9 @@ impl Track {
         self.finding = Finding::Active;
         let all = 0..world.hosts().len();
         if self.expected.eventually.is_some() {
-            self.streaks =
-                Streaks::of(all.filter(|host| observers.could_include(world, &self.expected, *host)));
+            self.first_observers =
+                all.filter(|host| observers.could_include(world, &self.expected, *host)).collect();
+            self.streaks = Streaks::of(self.first_observers.iter().copied());
         } else {
             let frozen = all.map(|host| (host, world.host(host).stalls.time_frozen(world.now())));
             self.frozen_before.extend(frozen.filter(|(_, time)| !time.is_zero()));
@@ -133,6 +137,7 @@ impl Track {
         if self.finding == Finding::Waiting && world.now() + BRIEF_DOWNTIME <= self.start() {
             return;
         }
+        self.streaks.on_stop(host);
         if observers.selects(world, &Hosts::Running, host) {
             self.stopped.insert(host, world.now());
         }
@@ -188,11 +193,7 @@ impl Track {
     }
 
     fn note_unchecked<R: Rider>(&mut self, world: &World<R>, observers: &Observers) {
-        // An `eventually` has already counted the running members that it did not wait for.
         let is_running = self.expected.seen_by == Hosts::Running;
-        if is_running && self.expected.eventually.is_some() {
-            return;
-        }
         // A member is not asked about itself.
         let has_subject = |observer: HostId| match self.expected.condition() {
             Some(Condition::Membership { members, .. }) => {
@@ -211,8 +212,12 @@ impl Track {
                 && (self.expected.eventually.is_some() || !self.was_mostly_away(world, host))
         };
         let unchecked = Vec::from_iter(named.iter().copied().filter(|host| !was_checked(*host)));
-        self.excused.observers.extend(unchecked);
-        self.excused.is_majority = 2 * self.excused.observers.len() > named.len();
+        // Members that have left or are still down are named, but no longer belong to `running`.
+        let gone = Vec::from_iter(
+            self.first_observers.iter().copied().filter(|host| !was_checked(*host) && has_subject(*host)),
+        );
+        self.excused.is_majority = 2 * unchecked.len() > named.len();
+        self.excused.observers.extend(unchecked.into_iter().chain(gone));
     }
 
     /// Whether a host was frozen, or down for good, for more than nine tenths of the period that has just ended.

@@ -20,7 +20,7 @@ use crate::world::World;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Alarm {
     /// A true positive: the member reported as failed really was down, although it may have restarted before the
-    /// report.
+    /// report. A restart at the same address within half of the probe timeout does not count.
     True,
     /// The member reported as failed was running, but an injected fault had frozen it, slowed it or blocked its I/O
     /// for at least half of the probe timeout.
@@ -85,13 +85,24 @@ pub(crate) struct AlarmClassifier {
     accused: BTreeMap<(HostId, Incarnation), Time>,
     /// When each host last restarted.
     began: Vec<Option<Time>>,
+    /// When each host last stopped, and when it last came back from a downtime that can explain a missed probe.
+    stopped: Vec<Time>,
+    outage_ended: Vec<Option<Time>>,
     /// When a prober was last found to be cut off from the host.
     cut: Vec<Option<Time>>,
 }
 
 impl AlarmClassifier {
-    pub(crate) fn on_start(&mut self, now: Time, host: HostId) {
+    pub(crate) fn on_stop(&mut self, now: Time, host: HostId) {
+        *entry(&mut self.stopped, host) = now;
+    }
+
+    pub(crate) fn on_start<R: Rider>(&mut self, world: &World<R>, host: HostId) {
+        let now = world.now();
         *entry(&mut self.began, host) = Some(now);
+        if now.since(*entry(&mut self.stopped, host)) >= world.host(host).config().probe.timeout / 2 {
+            *entry(&mut self.outage_ended, host) = Some(now);
+        }
     }
 
     pub(crate) fn on_decision<R: Rider>(
@@ -163,7 +174,9 @@ impl AlarmClassifier {
         let runs = machine.node().is_some_and(|node| !has_left(node)) && machine.name() == about;
         let has_stalled =
             |host: &Host<R>| host.was_hampered_since(since) && host.has_stalled_since(since, now);
-        let alarm = if !runs || later(&self.began, subject) {
+        let has_moved = reporter.member(about).is_some_and(|it| it.addr() != machine.addr());
+        let alarm = if !runs || later(&self.outage_ended, subject) || has_moved && later(&self.began, subject)
+        {
             Alarm::True
         } else if has_stalled(machine) {
             Alarm::Anomalous

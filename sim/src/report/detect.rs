@@ -49,13 +49,14 @@ impl Detection {
         if world.hosts()[host].life() == 0 {
             return;
         }
-        self.classifier.on_start(world.now(), host);
+        self.classifier.on_start(world, host);
         for crash in self.crashes.iter_mut().filter(|crash| crash.host == host && crash.back.is_none()) {
             crash.back = Some(world.now().since(crash.at));
         }
     }
 
     pub(super) fn on_stop<R: Rider>(&mut self, world: &World<R>, host: HostId) {
+        self.classifier.on_stop(world.now(), host);
         let machine = &world.hosts()[host];
         let status = machine.node().and_then(|node| Some(node.view().local()?.status()));
         if matches!(status, Some(Status::Alive)) {

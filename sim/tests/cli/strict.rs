@@ -149,6 +149,20 @@ fn the_summary_counts_what_faults_have_excused() {
 }
 
 #[test]
+fn an_eventually_that_excuses_most_running_members_is_not_strict() {
+    for (mode, is_ok) in [("with-state", false), ("never", true)] {
+        let lines = format!(
+            "members = 5; time = '30s'; work = [{{ at = '11s', do.event = {{ members = [0], name = 'x' }} }}]; \
+             fault = [{{ at = '10s', for = '6s', do.crash = {{ members = [2, 3, 4], return = '{mode}' }} }}]; \
+             expect = [{{ at = '10s', within = '10s', eventually.event.name = 'x' }}]"
+        );
+        let done =
+            sim(&["run", file("mostly-down.toml", &lines.replace("; ", "\n")).to_str().unwrap(), "--strict"]);
+        assert!(done.status.success() == is_ok && text(&done.stderr).contains("not checked: n2"), "{done:?}");
+    }
+}
+
+#[test]
 fn the_summary_names_a_running_observer_that_was_frozen_throughout() {
     let lines = "members = 4; time = '30s'; [[fault]]; at = '1s'; do.freeze.members = [3]; \
                  [[expect]]; at = '2s'; for = '5s'; never.membership = { members = [0], status = 'failed' }";

@@ -207,8 +207,13 @@ fn an_aimed_fault_does_not_excuse_the_straggler() {
             "seen_by = [1, 2], eventually.membership = { members = 'running', status = 'alive' }",
         ),
     ] {
-        let times = ["9.9995s", "10s", "11s", "11.9995s", "14.9995s", "19.9995s"];
-        let kinds = ["freeze.members = [0]", "crash.members = [0]", "power-loss.members = [0]"];
+        let times = ["9.9995s", "10s", "10.002s", "11s", "11.9995s", "14.9995s", "19.9995s"];
+        let kinds = [
+            "freeze.members = [0]",
+            "crash.members = [0]",
+            "power-loss.members = [0]",
+            "crash.members = [0, 2]",
+        ];
         for (at, kind) in times.into_iter().flat_map(|at| kinds.map(|kind| (at, kind))) {
             let text = format!(
                 "members = 3\ntime = '30s'\nregistry = {{}}\nwork = [{}]\n\
@@ -234,6 +239,17 @@ fn a_brief_cut_at_the_moment_of_a_false_failure_does_not_excuse_it() {
         let clog =
             format!("{{ at = '{}us', for = '1ms', do.clog.links.from = [2] }}", at.as_nanos() / 1000 - 1);
         assert_eq!(Scenario::parse(&script(&clog)).unwrap().run(seed).violation.map(|it| it.at), Some(at));
+    }
+}
+
+#[test]
+fn only_a_long_downtime_makes_a_failure_true() {
+    for (downtime, should_fail) in [("1ms", true), ("1s", false)] {
+        let text = format!(
+            "members = 4\ntime = '12s'\nconfig.stream_fallback = false\nexpect = [{{ seen_by = [0, 1, 2], false_failures_max = 0 }}]\n\
+             fault = [{{ at = '5s', do.loss = {{ rate = 1.0, links.from = [3] }} }}, {{ at = '8s', for = '{downtime}', do.crash.members = [3] }}]"
+        );
+        assert_eq!(unmet(&text, 0).is_some(), should_fail, "{downtime}");
     }
 }
 

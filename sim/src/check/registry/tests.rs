@@ -268,7 +268,7 @@ fn changes_and_expiries_must_spread_within_the_bound() {
         cluster.run(secs(120));
         assert_eq!(fulfilled.verify(&cluster, &issued), None);
         assert_eq!(broken.verify(&cluster, &issued).unwrap().invariant, invariant);
-        void.void();
+        void.void(cx("n0", 0));
         assert_eq!(void.verify(&cluster, &issued), None);
     }
 }
