@@ -406,7 +406,7 @@ impl Track {
             self.finding = Finding::Held { false_failures: self.false_failures.len() };
             self.note_unchecked(world, observers);
             return Ok(());
-        } else if self.is_about_running() && running < 2 {
+        } else if self.is_about_running() && running + self.briefly_down(world, world.now()).count() < 2 {
             self.finding = Finding::Skipped;
             return Ok(());
         } else {

@@ -17,11 +17,7 @@ impl Track {
         let seen_since = self.streaks.right_since().unwrap_or(self.start());
         let mut absentees = Absentees::new((self.start(), self.end()), seen_since, at);
         if self.is_about_running() {
-            let is_brief =
-                |host: HostId, since: Time| world.host(host).node().is_none() && at < since + BRIEF_DOWNTIME;
-            for (host, since) in self.stopped.iter().filter(|(host, since)| is_brief(**host, **since)) {
-                absentees.add_subject(*host, *since);
-            }
+            self.briefly_down(world, at).for_each(|(host, since)| absentees.add_subject(host, since));
         }
         for (host, machine) in world.hosts().iter().enumerate() {
             if let (None, Some(since)) = (machine.node(), self.crashed.get(&host)) {
@@ -38,6 +34,19 @@ impl Track {
         }
         self.absentees = Some(absentees);
         self.finish_if_all_are_back(world, observers);
+    }
+
+    /// The members that an `eventually` still counts as running although they are down, and since when they are.
+    pub(super) fn briefly_down<R: Rider>(
+        &self,
+        world: &World<R>,
+        now: Time,
+    ) -> impl Iterator<Item = (HostId, Time)> {
+        self.stopped.iter().map(|(host, since)| (*host, *since)).filter(move |(host, since)| {
+            self.expected.eventually.is_some()
+                && world.host(*host).node().is_none()
+                && now < *since + BRIEF_DOWNTIME
+        })
     }
 
     /// Reads the observers after the running ones have reached the state. If that turns out not to count, returns the length of
