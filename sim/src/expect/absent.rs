@@ -30,6 +30,8 @@ pub(super) struct Absentees {
     /// Since when the running observers have seen the state, and when one of them last stopped seeing it, unless all see it again.
     seen_since: Time,
     lost: Option<Time>,
+    /// The running observers saw the state from the start, perhaps only because they had not yet noticed the absence.
+    was_already_met: bool,
     /// The running observers that no longer see the state.
     wrong: BTreeSet<HostId>,
     /// The longest time that an observer has needed, without the time that it was away.
@@ -49,6 +51,9 @@ struct Absentee {
     down_since: Option<Time>,
     /// The part of `down` that was before the deadline.
     down_in_time: Duration,
+    /// Whether it sees the state now, and whether it has since its return.
+    is_right: bool,
+    was_right: bool,
 }
 
 impl Absentee {
@@ -69,7 +74,18 @@ impl Absentees {
     pub(super) fn new(period: (Time, Time), seen_since: Time, reached: Time) -> Self {
         let (longest, next_deadline) = (reached.since(period.0), period.1);
         let (wrong, hosts, subjects) = Default::default();
-        Absentees { period, seen_since, lost: None, wrong, longest, next_deadline, hosts, subjects }
+        let was_already_met = longest.is_zero();
+        Absentees {
+            period,
+            seen_since,
+            lost: None,
+            was_already_met,
+            wrong,
+            longest,
+            next_deadline,
+            hosts,
+            subjects,
+        }
     }
 
     pub(super) fn add_frozen<R>(&mut self, id: HostId, host: &Host<R>, now: Time) {
@@ -120,11 +136,12 @@ impl Absentees {
     pub(super) fn on_stop(&mut self, now: Time, id: HostId) {
         if let Some(absentee) = self.hosts.get_mut(&id) {
             absentee.down_since.get_or_insert(now);
+            absentee.is_right = false;
         }
     }
 
     /// A running observer was read.
-    pub(super) fn on_read<R>(&mut self, now: Time, id: HostId, host: &Host<R>, is_right: bool) {
+    pub(super) fn on_read(&mut self, now: Time, id: HostId, is_right: bool) {
         let Some(absentee) = self.hosts.get_mut(&id) else {
             if is_right {
                 self.wrong.remove(&id);
@@ -136,11 +153,27 @@ impl Absentees {
         };
         absentee.down_in_time = absentee.time_down_before(now.min(self.period.1));
         (absentee.down, absentee.down_since) = (absentee.time_down(now), None);
-        if is_right {
-            self.longest =
-                self.longest.max(now.since(self.period.0).saturating_sub(absentee.time_away(host, now)));
-            self.hosts.remove(&id);
+        absentee.is_right = is_right;
+        absentee.was_right |= is_right;
+    }
+
+    /// Stops following the observers that are back and see the state. If it was already met at the start, the others must see it
+    /// at the same moment.
+    pub(super) fn accept_returned<R: Rider>(
+        &mut self,
+        world: &World<R>,
+        observers: &Observers,
+        expected: &Expectation,
+    ) {
+        if self.was_already_met && self.wrong.iter().any(|id| observers.includes(world, expected, *id)) {
+            return;
         }
+        let now = world.now();
+        for (id, absentee) in self.hosts.iter().filter(|(_, it)| it.is_right) {
+            let needed = now.since(self.period.0).saturating_sub(absentee.time_away(world.host(*id), now));
+            self.longest = self.longest.max(needed);
+        }
+        self.hosts.retain(|_, it| !it.is_right);
     }
 
     /// Moves the observers whose faults explain their miss to `excused`. If another one is overdue, describes it.
@@ -152,9 +185,11 @@ impl Absentees {
     ) -> Option<String> {
         let (now, end) = (world.now(), self.period.1);
         let last_return = end.max(observers.faults_end) + GRACE;
+        self.accept_returned(world, observers, expected);
         // One observer can lose the state by itself, for example in a restart.
         let sees_state = |id| {
             observers.includes(world, expected, id)
+                && observers.has_subject(world, expected, id)
                 && !self.hosts.contains_key(&id)
                 && !self.wrong.contains(&id)
         };
@@ -167,7 +202,7 @@ impl Absentees {
             // A restarted member has not heard what happened while it was down, and need not ever.
             let has_missed_it = 2 * absentee.time_down_before(now.min(end)) >= end.since(self.period.0);
             if has_missed_it
-                || is_gone && self.has_outlasted(away) && now >= end + away
+                || is_gone && !absentee.was_right && self.has_outlasted(away) && now >= end + away
                 || !is_back && now >= last_return
             {
                 excused.insert(id);

@@ -79,6 +79,21 @@ impl Observers {
         machine.node().is_some() && has_data && self.selects(world, &expected.seen_by, host)
     }
 
+    /// Whether the condition asks an observer anything. A member is not asked about itself.
+    pub(super) fn has_subject<R: Rider>(
+        &self,
+        world: &World<R>,
+        expected: &Expectation,
+        observer: HostId,
+    ) -> bool {
+        match expected.condition() {
+            Some(Condition::Membership { members, .. }) => {
+                (0..world.hosts().len()).any(|it| it != observer && self.selects(world, members, it))
+            }
+            _ => true,
+        }
+    }
+
     /// Brings a host's catalog up to date, and returns it.
     pub(super) fn catalog<R: Rider>(&mut self, world: &World<R>, host: HostId) -> &Catalog {
         let catalog = self.catalogs.entry(host).or_insert_with(|| Catalog::new(1));

@@ -194,13 +194,7 @@ impl Track {
 
     fn note_unchecked<R: Rider>(&mut self, world: &World<R>, observers: &Observers) {
         let is_running = self.expected.seen_by == Hosts::Running;
-        // A member is not asked about itself.
-        let has_subject = |observer: HostId| match self.expected.condition() {
-            Some(Condition::Membership { members, .. }) => {
-                (0..world.hosts().len()).any(|it| it != observer && observers.selects(world, members, it))
-            }
-            _ => true,
-        };
+        let has_subject = |observer: HostId| observers.has_subject(world, &self.expected, observer);
         let is_named = |host: &HostId| {
             observers.selects(world, &self.expected.seen_by, *host)
                 && (!is_running || observers.could_include(world, &self.expected, *host))

@@ -216,6 +216,13 @@ impl Faults {
         active.filter(move |planned| planned.severity_of_change() >= least).map(|planned| &planned.struck)
     }
 
+    /// The script time of the first fault that has begun and was not negligible.
+    pub(crate) fn first_notable(&self) -> Option<Duration> {
+        let notable =
+            self.planned.iter().filter(|it| it.begun && it.severity_of_change() > Severity::Negligible);
+        notable.map(|it| it.fault.at).min()
+    }
+
     /// The number of a fault's random stream.
     pub(crate) fn stream(&self, number: usize) -> u64 {
         self.planned[number].stream

@@ -46,7 +46,7 @@ impl Coverage {
             work: cluster.work_results(),
             findings: cluster.monitor.as_ref().map(|it| it.borrow().findings()).unwrap_or_default(),
             excused: cluster.monitor.as_ref().map(|it| it.borrow().excused()).unwrap_or_default(),
-            first_fault: expanded.fault.iter().map(|it| it.at).min(),
+            first_fault: cluster.first_notable_fault(),
             invariants: cluster.exercised.clone(),
             recovery,
             has_riders: World::<R>::has_riders(),

@@ -57,6 +57,11 @@ impl<R: Rider> World<R> {
         self.faults.fired(self.net())
     }
 
+    /// The script time of the first fault that was not negligible.
+    pub(crate) fn first_notable_fault(&self) -> Option<Duration> {
+        self.faults.first_notable()
+    }
+
     /// Iterates over the active faults, with random host selections replaced by the hosts that were chosen.
     pub fn faults_under_way(&self) -> impl Iterator<Item = &FaultKind> {
         self.faults.under_way(Severity::Negligible)

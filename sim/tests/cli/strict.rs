@@ -35,6 +35,12 @@ fn a_script_that_tests_nothing_warns_and_fails_only_if_strict() {
             "met before the first fault",
         ),
         (
+            "[[work]]; at = '2s'; do.event = { members = [0], name = 'x' }; \
+             [[fault]]; at = '1s'; for = '1ms'; do.freeze.members = [3]; \
+             [[fault]]; at = '9s'; do.loss.rate = 0.1; [[expect]]; within = '20s'; eventually.event.name = 'x'",
+            "met before the first fault",
+        ),
+        (
             "[registry]; [[work]]; at = '1s'; do.registry.register = { members = [0], service = 'web' }; \
              [[expect]]; never.service = { name = 'web', instances = 2, healthy = 3 }",
             "cannot fail",

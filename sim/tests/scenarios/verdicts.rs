@@ -257,6 +257,9 @@ fn only_a_long_downtime_makes_a_failure_true() {
 fn an_observer_is_checked_after_a_long_fault_unless_that_explains_its_miss() {
     let event = "at = '11s', within = '5s', eventually.event = { name = 'x' }";
     let partition = "{ at = '10s', do.partition = { shape = { apart = [3] } } }";
+    let crash = "{ at = '2s', for = '10s', do.crash.members = [4] }";
+    let all_alive =
+        "at = '2s', within = '25s', eventually.membership = { members = 'all', status = 'alive' }";
     for (faults, expectation, should_fail) in [
         ("{ at = '11.5s', for = '8s', do.freeze = { members = [3] } }".to_owned(), event, false),
         (
@@ -272,6 +275,15 @@ fn an_observer_is_checked_after_a_long_fault_unless_that_explains_its_miss() {
             "at = '2s', within = '25s', eventually.membership = { members = [3, 4], status = 'failed' }",
             false,
         ),
+        // Member 4 is not asked about itself, so it does not prove that member 3 could still see the failure.
+        (
+            "{ at = '10s', for = '20s', do.freeze.members = [3, 4] }".to_owned(),
+            "at = '10s', within = '20s', eventually.membership = { members = [4], status = 'failed' }",
+            false,
+        ),
+        (crash.to_owned(), all_alive, false),
+        // The others see member 4 as alive only until they notice the crash, and member 3 never hears of its return.
+        (format!("{crash}, {{ at = '11s', do.partition.shape.apart = [3] }}"), all_alive, true),
     ] {
         let (work, ..) = SCRIPTS[0];
         let text =

@@ -67,7 +67,7 @@ impl Track {
                 continue;
             }
             let is_right = !self.sees_wrong(world, observers, host);
-            absentees.on_read(at, host, world.host(host), is_right);
+            absentees.on_read(at, host, is_right);
             if is_right {
                 self.checked.insert(host);
             }
@@ -75,6 +75,7 @@ impl Track {
         if let Some(away) = absentees.brief_absence(world) {
             return Some(away);
         }
+        absentees.accept_returned(world, observers, &self.expected);
         self.absentees = Some(absentees);
         self.finish_if_all_are_back(world, observers);
         None
