@@ -6,7 +6,6 @@ use smallvec::SmallVec;
 
 use super::node::{Inner, LEAF_LIMIT, Node, SLOT_BITS, SLOTS, Subtree, Summary, search, slot};
 use super::{Record, Trie};
-use crate::collections::shared_code::sort_by_key;
 
 impl<R: Record> Trie<R> {
     /// Returns the record at the zero-based index `rank` in [iteration order](Self::iter), or `None` if `rank` is out
@@ -234,6 +233,6 @@ fn nth_of_leaf<const LIVE: bool, R: Record>(records: &[R], mask: u64, rank: usiz
     let mut sorted: SmallVec<[(u64, &R); LEAF_LIMIT]> =
         counted.map(|record| (record.hash() ^ mask, record)).collect();
     // The sort is stable, so records with equal hashes stay ordered by key.
-    sort_by_key(&mut sorted, |&(position, _)| position);
+    sorted.sort_by_key(|&(position, _)| position);
     sorted.get(rank).map(|&(_, record)| record)
 }

@@ -11,7 +11,6 @@ use super::age::Age;
 use super::missing::Source;
 use super::recent::Id;
 use super::round::{PACKETS_MAX, UPDATE_OVERHEAD, packed};
-use crate::collections::shared_code::sort_by_key;
 use crate::context::Context;
 use crate::context::notice::Notice;
 use crate::gossip::Gossip;
@@ -127,7 +126,7 @@ impl Gossip {
         // The first copies may have been lost because their packets were too large for the path. Updates that are too
         // large by themselves go last, so that they cannot keep the others out of every response.
         let narrow_room = narrow_update_max(cx, transport) + REPAIR_OVERHEAD;
-        sort_by_key(&mut given, |it| size(it) > narrow_room);
+        given.sort_by_key(|it| size(it) > narrow_room);
         for given in packed(&given, narrow_room, size).take(PACKETS_MAX) {
             // The largest messages leave no room for their age and ID. Their arrival settles the request anyway.
             let has_room = size(&given[0]) <= room;
