@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::future::{poll_fn, ready};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::{Instant, SystemTime};
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use tokio::sync::{Notify, mpsc};
 
@@ -25,6 +26,8 @@ const EPHEMERAL_PORT: u16 = 32_768;
 #[derive(Clone, Debug, Default)]
 pub struct Network {
     ports: Arc<Mutex<BTreeMap<SocketAddr, Port>>>,
+    /// The lowest generation that the next member may get.
+    next_generation: Arc<AtomicU64>,
 }
 
 /// An address that is bound.
@@ -81,6 +84,14 @@ impl Runtime for Host {
     fn wall_clock(&self) -> SystemTime {
         let ((wall, real), now) = (self.origin, self.now());
         wall + now.saturating_duration_since(real) - real.saturating_duration_since(now)
+    }
+
+    /// A restarted member measures its downtime from its generation, so that follows the wall clock too.
+    fn generation(&self) -> u64 {
+        let now = self.wall_clock().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let next = &self.network.next_generation;
+        next.fetch_max(u64::try_from(now.as_millis()).unwrap_or(u64::MAX / 2), Ordering::Relaxed);
+        next.fetch_add(1, Ordering::Relaxed)
     }
 
     fn bind(&self, addr: SocketAddr) -> Result<Bound<Self>, SpawnError> {
