@@ -59,13 +59,15 @@ impl Queues {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::check::Checks;
     use crate::machine::host::HostInput;
     use crate::{Cluster, FaultKind, Pick};
 
     #[test]
     fn an_input_that_stays_queued_after_a_fault_is_a_violation() {
         for is_stuck in [false, true] {
-            let mut cluster = Cluster::lan(3).start();
+            let mut cluster = Cluster::lan(3).traced().start();
+            cluster.watch_from_now(Checks::new());
             let slow =
                 FaultKind::SlowCpu { members: Pick::These(vec![1]), service: DELAY / 20, queue_bytes: None };
             cluster.trouble(DELAY, slow).run(3 * DELAY / 2);
