@@ -15,7 +15,7 @@ use tokio::sync::broadcast::error::{RecvError, TryRecvError};
 use tokio::sync::{broadcast, mpsc};
 
 use crate::files::Report;
-use crate::memory::lock;
+use crate::mutex::lock;
 
 /// Maximum number of repairs that are repeated to a new subscriber.
 const REPAIRS_MAX: usize = 8;

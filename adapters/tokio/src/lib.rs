@@ -101,6 +101,7 @@ mod handle;
 mod host;
 pub mod memory;
 mod metrics;
+mod mutex;
 #[cfg(feature = "rt")]
 mod on_tokio;
 mod options;

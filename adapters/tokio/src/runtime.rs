@@ -48,6 +48,9 @@ pub trait Runtime: Clone + Send + Sync + 'static {
 
     /// Returns the wall-clock time, which a node reports when members compare their clocks. Defaults to
     /// [`SystemTime::now`].
+    ///
+    /// If you override this method, base [`generation`](Self::generation) on the same clock. A restarted node uses its
+    /// generation to work out how long it was down.
     fn wall_clock(&self) -> SystemTime {
         SystemTime::now()
     }
@@ -57,11 +60,9 @@ pub trait Runtime: Clone + Send + Sync + 'static {
     ///
     /// The default is the Unix time in milliseconds, increased if necessary to be unique within the process.
     fn generation(&self) -> u64 {
-        // With tokio's clock paused, a node may restart within one millisecond of the system's clock.
+        // All runtimes share this counter, so one whose wall clock is simulated must not advance it.
         static NEXT: AtomicU64 = AtomicU64::new(0);
-        let now = UNIX_EPOCH.elapsed().unwrap_or_default();
-        NEXT.fetch_max(u64::try_from(now.as_millis()).unwrap_or(u64::MAX / 2), Ordering::Relaxed);
-        NEXT.fetch_add(1, Ordering::Relaxed)
+        next_generation(&NEXT, SystemTime::now())
     }
 
     /// Returns the random seed for a starting node. Not called if [`Options::seed`](crate::Options::seed) is set. The
@@ -128,6 +129,14 @@ pub trait Runtime: Clone + Send + Sync + 'static {
     fn spawn_blocking(&self, work: impl FnOnce() + Send + 'static) {
         std::thread::spawn(work);
     }
+}
+
+/// Returns `now` in Unix milliseconds, or `next` if that is higher, and advances `next`. With tokio's clock paused, a node may
+/// restart within one millisecond.
+pub(crate) fn next_generation(next: &AtomicU64, now: SystemTime) -> u64 {
+    let now = now.duration_since(UNIX_EPOCH).unwrap_or_default();
+    next.fetch_max(u64::try_from(now.as_millis()).unwrap_or(u64::MAX / 2), Ordering::Relaxed);
+    next.fetch_add(1, Ordering::Relaxed)
 }
 
 /// The sockets that [`Runtime::bind`] has opened.

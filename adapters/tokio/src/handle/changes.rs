@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, Weak};
 
 use tokio::sync::watch;
 
-use crate::memory::lock;
+use crate::mutex::lock;
 
 #[expect(clippy::disallowed_types, reason = "each channel has one receiver")]
 type Senders = Mutex<Vec<watch::Sender<()>>>;

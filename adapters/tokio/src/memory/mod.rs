@@ -32,12 +32,6 @@
 mod network;
 mod pipe;
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 #[cfg(feature = "rt")]
 pub use self::network::{Host, MemoryDatagrams, MemoryListener, Network};
 pub use self::pipe::Pipe;
-
-pub(crate) fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
-    shared.lock().unwrap_or_else(PoisonError::into_inner)
-}

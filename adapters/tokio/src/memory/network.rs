@@ -4,16 +4,17 @@ use std::collections::{BTreeMap, VecDeque};
 use std::future::{poll_fn, ready};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Instant, SystemTime};
 
 use tokio::sync::{Notify, mpsc};
 
-use super::{Pipe, lock};
+use super::Pipe;
 use crate::error::SpawnError;
+use crate::mutex::lock;
 use crate::on_tokio::{Tokio, TokioAlarm};
-use crate::runtime::{Bound, Datagrams, Listener, Runtime};
+use crate::runtime::{Bound, Datagrams, Listener, Runtime, next_generation};
 
 /// Unread datagrams of one socket; more are dropped.
 const DATAGRAMS_MAX: usize = 1024;
@@ -88,10 +89,7 @@ impl Runtime for Host {
 
     /// A restarted member measures its downtime from its generation, so that follows the wall clock too.
     fn generation(&self) -> u64 {
-        let now = self.wall_clock().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let next = &self.network.next_generation;
-        next.fetch_max(u64::try_from(now.as_millis()).unwrap_or(u64::MAX / 2), Ordering::Relaxed);
-        next.fetch_add(1, Ordering::Relaxed)
+        next_generation(&self.network.next_generation, self.wall_clock())
     }
 
     fn bind(&self, addr: SocketAddr) -> Result<Bound<Self>, SpawnError> {

@@ -10,7 +10,7 @@ use std::task::{Context, Poll, Waker, ready};
 use bytes::{Buf as _, BytesMut};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::lock;
+use crate::mutex::lock;
 use crate::runtime::Stream;
 
 /// Unread bytes in one direction; beyond, the writer waits.

@@ -18,7 +18,7 @@ use tidings_net::tls::{certificates_in, private_key_in, provider};
 use tokio::sync::Notify;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use crate::memory::lock;
+use crate::mutex::lock;
 
 /// How long a connection can outlast its peer's certificate.
 const VERIFY_INTERVAL: Duration = Duration::from_secs(60);

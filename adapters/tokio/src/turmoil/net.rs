@@ -12,7 +12,7 @@ use tokio::io::{AsyncRead as _, AsyncWrite as _, ReadBuf};
 use turmoil::net::{TcpListener, TcpStream, UdpSocket};
 
 use crate::error::SpawnError;
-use crate::memory::lock;
+use crate::mutex::lock;
 use crate::runtime::{Datagrams, Listener, Stream};
 
 /// Runs an operation that does not wait. Turmoil binds at once, although its functions are `async`.
