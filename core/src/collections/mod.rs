@@ -2,6 +2,7 @@
 
 pub(crate) mod btree;
 pub(crate) mod hash;
+pub(crate) mod id_map;
 pub(crate) mod shared_code;
 #[doc(hidden)]
 pub mod trie;

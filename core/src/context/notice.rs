@@ -3,7 +3,6 @@
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::net::IpAddr;
 use core::net::SocketAddr;
 use core::time::Duration;
 
@@ -72,7 +71,7 @@ pub(crate) struct JoinOutcome {
 /// The addresses that a round of the seed search has found, other than this node's. Empty for other joins.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ResolvedSeeds {
-    pub(crate) endpoints: Vec<(IpAddr, u16)>,
+    pub(crate) endpoints: Vec<SocketAddr>,
     /// At least one belonged to a live member.
     pub(crate) has_member: bool,
 }

@@ -1,6 +1,5 @@
 //! Forwarded catalog writes: their encoding, and the table of pending ones.
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use super::command::{Erase, Erased, RegistryCommand, RegistryError, Write};
@@ -8,6 +7,7 @@ use super::encoding::RECORD_MAX;
 use super::limits::{fits, key_fits};
 use super::record::{Body, Key, Kind, Record, Stamp, Update};
 use super::service::Text;
+use crate::collections::id_map::{IdMap, IdSet};
 use crate::interface::command::{CommandError, Reply, Token};
 use crate::interface::input::StreamId;
 
@@ -15,9 +15,9 @@ use crate::interface::input::StreamId;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RemoteWrites {
     /// Writes sent to other agents.
-    pub(super) sent: BTreeMap<StreamId, SentWrite>,
+    pub(super) sent: IdMap<StreamId, SentWrite>,
     /// Streams on which other agents wait for this one to write.
-    pub(super) serving: BTreeSet<StreamId>,
+    pub(super) serving: IdSet<StreamId>,
     /// Results that are to be sent on such streams.
     pub(super) results: Vec<(StreamId, Result<Reply, CommandError>)>,
 }

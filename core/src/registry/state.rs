@@ -1,7 +1,6 @@
 //! The registry of a node: its state, and the execution of commands.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
@@ -29,6 +28,7 @@ use super::service::Text;
 use super::sync_session::SyncSession;
 use super::table::{Limits, Table};
 use super::view::RegistryView;
+use crate::collections::id_map::IdMap;
 use crate::config::Config;
 use crate::context::{Context, reply};
 use crate::interface::command::{CommandError, Reply, Token};
@@ -68,7 +68,7 @@ pub(crate) struct Registry {
 /// Sessions with other members.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Sync {
-    pub(super) sessions: BTreeMap<StreamId, SyncSession>,
+    pub(super) sessions: IdMap<StreamId, SyncSession>,
     /// The session that this node dialled to compare all records, if there is one.
     pub(super) current: Option<StreamId>,
     /// How many such sessions in a row did not complete.

@@ -3,9 +3,10 @@
 //! These sessions run beside the ordinary one, because a silent peer would hold that up for a whole stream timeout. Whatever
 //! triggers them, a member opens at most one per [`gap`].
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 use core::time::Duration;
 
+use crate::collections::id_map::IdMap;
 use crate::context::Context;
 use crate::context::timers::Key;
 use crate::interface::input::StreamId;
@@ -59,7 +60,7 @@ pub(in crate::registry) struct Fallback {
     random: u8,
     retries: u8,
     /// The open sessions, and when each began.
-    sessions: BTreeMap<StreamId, Time>,
+    sessions: IdMap<StreamId, Time>,
     /// The latest session, until it has completed or has had one gap to get a response.
     latest: Option<(StreamId, Text)>,
     last_dial: Time,

@@ -5,11 +5,12 @@
 //! every release.
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
 use super::receipt::Receipt;
+use crate::collections::id_map::IdMap;
 use crate::context::Context;
 use crate::context::timers::Key;
 use crate::interface::input::StreamId;
@@ -34,7 +35,7 @@ const TIMEOUTS_MAX: u32 = 12;
 pub(crate) struct Handover {
     /// The last write that a peer must have.
     target: Stamp,
-    attempts: BTreeMap<StreamId, Attempt>,
+    attempts: IdMap<StreamId, Attempt>,
     /// Peers that did not accept a connection, or whose catalog is too full to confirm anything.
     skipped: BTreeSet<SocketAddr>,
     /// Moves up to `limit` while a peer is receiving records.
@@ -61,7 +62,7 @@ impl Registry {
         let timeout = cx.config.leave.broadcast_timeout;
         self.sync.handover = Some(Box::new(Handover {
             target: self.own.last_stamp(),
-            attempts: BTreeMap::new(),
+            attempts: IdMap::default(),
             skipped: BTreeSet::new(),
             deadline: cx.now + timeout,
             limit: cx.now + timeout.saturating_mul(TIMEOUTS_MAX),

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use smallvec::SmallVec;
 
 use super::messages::Notice;
+use crate::collections::id_map::IdMap;
 use crate::interface::input::StreamId;
 use crate::registry::record::{Key, Stamp, Update};
 use crate::registry::service::Text;
@@ -33,7 +34,7 @@ struct PendingFetch {
 pub(crate) struct Fetches {
     to_fetch: BTreeMap<Key, PendingFetch>,
     /// The records requested on each stream.
-    streams: BTreeMap<StreamId, Vec<Key>>,
+    streams: IdMap<StreamId, Vec<Key>>,
 }
 
 /// The records to request from one member.

@@ -4,6 +4,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use core::time::Duration;
 
+use crate::collections::id_map::IdMap;
 use crate::interface::input::CheckId;
 use crate::interface::time::Time;
 use crate::registry::check::{CheckSpec, Health};
@@ -71,11 +72,11 @@ impl Tracked {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Checks {
     by_id: BTreeMap<Text, Tracked>,
-    by_number: BTreeMap<u64, Text>,
+    by_number: IdMap<u64, Text>,
     /// The IDs of the checks of each instance; under the empty ID, those of the node.
     by_instance: BTreeMap<Text, BTreeSet<Text>>,
     /// The checks that have been probed, by their latest probe.
-    by_run: BTreeMap<CheckId, Text>,
+    by_run: IdMap<CheckId, Text>,
     next_number: u64,
     next_run: u64,
 }

@@ -5,6 +5,7 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
+use crate::collections::id_map::IdMap;
 use crate::context::Context;
 use crate::context::timers::Key;
 use crate::interface::event::QueryId;
@@ -61,7 +62,7 @@ pub(crate) struct Transfers {
     /// By earliest send time, then in order of insertion.
     waiting: BTreeMap<(Time, u64), Transfer>,
     next: u64,
-    under_way: BTreeMap<StreamId, Transfer>,
+    under_way: IdMap<StreamId, Transfer>,
     answer_bytes: usize,
 }
 

@@ -4,6 +4,7 @@
 use alloc::borrow::ToOwned;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
@@ -76,15 +77,15 @@ impl Restored {
                 }
             }
         }
-        restored.alive = alive.into_iter().map(|(name, addr)| (name.to_owned(), addr)).collect();
+        restored.alive = alive.into_iter().map(|(name, addr)| ((*name).to_owned(), addr)).collect();
         restored
     }
 
     /// Applies a line; `None` if it is not recognised.
-    fn take<'a>(
+    fn take(
         &mut self,
-        line: &'a str,
-        alive: &mut BTreeMap<&'a str, SocketAddr>,
+        line: &str,
+        alive: &mut BTreeMap<Arc<str>, SocketAddr>,
         members_max: usize,
     ) -> Option<()> {
         let (word, rest) = line.split_once(": ")?;
@@ -96,7 +97,7 @@ impl Restored {
                 if alive.len() >= members_max && !alive.contains_key(name) {
                     return None;
                 }
-                alive.insert(name, addr);
+                alive.insert(name.into(), addr);
                 self.left = false;
             }
             "not-alive" => {

@@ -9,6 +9,7 @@ use core::net::SocketAddr;
 use core::time::Duration;
 
 use crate::cluster::Cluster;
+use crate::collections::id_map::IdMap;
 use crate::collections::trie::Record as _;
 use crate::context::Context;
 use crate::context::timers::Key;
@@ -36,7 +37,7 @@ const ROUNDS_UNREPORTED: u8 = 16;
 pub(crate) struct Verifications {
     /// At most `members.max` entries.
     by_name: BTreeMap<Name, Verification>,
-    by_seq: BTreeMap<u32, Name>,
+    by_seq: IdMap<u32, Name>,
     pub(in crate::swim) catch_up: Option<CatchUp>,
     /// A peer has responded since the last catch-up began, so silence is not due to this node's own network.
     pub(in crate::swim) has_contact: bool,

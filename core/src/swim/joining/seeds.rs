@@ -18,7 +18,7 @@ use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
-use core::net::{IpAddr, SocketAddr};
+use core::net::SocketAddr;
 use core::time::Duration;
 
 use crate::collections::shared_code::InsertAll as _;
@@ -48,10 +48,10 @@ const STEPS_PER_INTERVAL: u32 = 10;
 const STEPS_ALONE: u32 = 3;
 
 /// An address without the zone that an IPv6 seed may have, because members do not advertise zones.
-type Endpoint = (IpAddr, u16);
+type Endpoint = SocketAddr;
 
 const fn endpoint(addr: SocketAddr) -> Endpoint {
-    (addr.ip(), addr.port())
+    SocketAddr::new(addr.ip(), addr.port())
 }
 
 #[derive(Clone, Debug)]
