@@ -29,6 +29,8 @@ const DEFAULT_LIMIT: u32 = 10;
 const KEYS_MAX: usize = 100_000;
 const TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY: Duration = Duration::from_millis(250);
+/// How long a restarted member looks for its cluster before it serves alone.
+const REJOIN_TIME: Duration = Duration::from_secs(30);
 
 #[derive(Clone)]
 pub(crate) struct Limiter {
@@ -88,7 +90,7 @@ impl Limiter {
         let deadline = Instant::now() + TIMEOUT;
         loop {
             let error = match self.owner(key) {
-                None => "no member is serving; check that a seed is running".into(),
+                None => "no member is serving yet; a new cluster needs two members, or one that is its own only seed".into(),
                 Some(owner) => match self.node.request(&owner, format!("take\n{key}"), TIMEOUT).await {
                     Ok(response) => return Ok(response == "true"),
                     // Members disagree about owners for a moment. A retry may count twice, which errs on the safe side.
@@ -102,9 +104,13 @@ impl Limiter {
         }
     }
 
+    /// `None` until this member first serves.
+    fn saved_limit(&self) -> Option<Limit> {
+        parse(&self.node.property(&self.node.config().name, "limit")?)
+    }
+
     pub(crate) fn limit(&self) -> Limit {
-        let own = self.node.property(&self.node.config().name, "limit");
-        own.and_then(|text| parse(&text)).unwrap_or((0, String::new(), DEFAULT_LIMIT))
+        self.saved_limit().unwrap_or((0, String::new(), DEFAULT_LIMIT))
     }
 
     /// Changes the limit for the whole cluster. Of two changes at the same time, all members keep the same one.
@@ -112,22 +118,26 @@ impl Limiter {
         if !self.node.view().local().is_some_and(is_serving) {
             return Err("this member does not know the current limit yet, or is draining".into());
         }
-        self.raise_limit(|(version, ..)| (version + 1, self.node.config().name.clone(), requests)).await
+        // The generation is the time of this member's start, so a change also beats those that the member missed while it was down.
+        let Config { name, registry, .. } = &**self.node.config();
+        self.raise_limit(|(version, ..)| (registry.generation.max(version + 1), name.clone(), requests)).await
     }
 
     async fn raise_limit(&self, next: impl FnOnce(Limit) -> Limit) -> Result<()> {
         let _writing = self.writing.lock().await;
-        let limit @ (version, author, requests) = &next(self.limit());
-        if *limit > self.limit() {
+        let limit @ (version, author, requests) = &next(self.limit()).max(self.limit());
+        if Some(limit) != self.saved_limit().as_ref() {
             self.node.set_property("limit", format!("{version} {requests} {author}")).await?;
         }
         Ok(())
     }
 
-    /// A property ends with its member, so every member publishes and saves its own copy of the newest limit.
+    /// A property is removed along with its member, so every member publishes and saves its own copy of the newest limit.
     async fn follow_limit(self) {
-        // Until then, this member would apply an old limit, and would consider itself the owner of every key.
-        if let Err(error) = self.node.synced().await {
+        // Until then, this member would apply an old limit, and would consider itself the owner of every key. One that has
+        // served before may be the last member, so it does not wait forever.
+        let patience = self.saved_limit().map_or(Duration::MAX, |_| REJOIN_TIME);
+        if let Ok(Err(error)) = timeout(patience, self.node.synced()).await {
             return eprintln!("cannot serve: {error}");
         }
         let (mut watch, mut tags) =
@@ -255,6 +265,10 @@ pub(crate) async fn run(arguments: &[String]) -> Result<()> {
 }
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> Result<()> {
-    run(&Vec::from_iter(std::env::args().skip(1))).await
+async fn main() {
+    if let Err(error) = run(&Vec::from_iter(std::env::args().skip(1))).await {
+        eprintln!("error: {error}");
+        // Returning would wait for a write to a disk that hangs.
+        std::process::exit(1);
+    }
 }

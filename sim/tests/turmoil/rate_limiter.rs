@@ -127,7 +127,7 @@ fn the_limit_survives_replacements_a_partition_and_a_full_restart() {
             }
         }
 
-        // Both sides change the limit. The versions are equal, so the later name wins.
+        // Both sides change the limit. The member that started later wins.
         ["n3", "n4"].into_iter().for_each(|name| service.sim.partition(name, "n5"));
         service.on("n5", async |limiter| limiter.set_limit(3).await.unwrap());
         service.on("n3", async |limiter| limiter.set_limit(1).await.unwrap());
@@ -148,6 +148,29 @@ fn the_limit_survives_replacements_a_partition_and_a_full_restart() {
         run_for(&mut service.sim, 20);
         service.exhaust(3);
     });
+}
+
+#[test]
+fn a_member_that_restarts_alone_serves_and_keeps_its_change() {
+    // The first member is its own seed. The second has only the first.
+    for (survivor, other) in [("n0", "n1"), ("n1", "n0")] {
+        let (sim, (runs, running, rounds)) = (builder(0).tcp_capacity(4096).build(), Default::default());
+        let mut service = Service { sim, seed: 0, dir: tempfile::tempdir().unwrap(), runs, running, rounds };
+        ["n0", "n1"].into_iter().for_each(|name| service.start(name));
+        run_for(&mut service.sim, 10);
+        service.stop(survivor, true);
+        for limit in [5, 6] {
+            service.on(other, async move |limiter| limiter.set_limit(limit).await.unwrap());
+        }
+        service.stop(other, true);
+        service.start(survivor);
+        run_for(&mut service.sim, 35);
+        service.exhaust(10);
+        service.on(survivor, async |limiter| limiter.set_limit(3).await.unwrap());
+        service.start(other);
+        run_for(&mut service.sim, 60);
+        service.exhaust(3);
+    }
 }
 
 const PROCESS_TEST: &str = "turmoil::rate_limiter::real_processes_share_a_limit_across_restarts";
