@@ -44,5 +44,5 @@ fn threads_make_no_difference() {
 #[test]
 fn every_build_gives_the_recorded_digests() {
     let digests: Vec<String> = (1..=3).map(|seed| story(seed, true).to_string()).collect();
-    assert_eq!(digests, ["ba333841a3bc8646", "b5482d7ca8ddb718", "63fbf5641b336f62"]);
+    assert_eq!(digests, ["ba333841a3bc8646", "b5482d7ca8ddb718", "483deb4cd6e9116b"]);
 }

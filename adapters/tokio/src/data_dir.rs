@@ -79,6 +79,7 @@ impl DataDir {
             warnings.extend(warning);
         }
         config.snapshot = true;
+        config.members.remember_failed = true;
         config.security.persist_keyring = true;
         config.registry.durable = config.registry.enabled;
         let (sender, requests) = mpsc::channel(Writer::QUEUE_MAX);

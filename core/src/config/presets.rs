@@ -100,6 +100,7 @@ impl Config {
                 recent_intents_max: 4096,
                 dead_reclaim: Duration::ZERO,
                 resolve_conflicts: true,
+                remember_failed: false,
                 datacenter: String::new(),
                 validate_names: false,
                 coalesce: None,

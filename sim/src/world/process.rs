@@ -321,7 +321,7 @@ impl<R: Rider> World<R> {
         let disk = &self.hosts[host].disk;
         let mut restored = Restored::read(disk.snapshot(), config.rejoin_after_leave, config.members.max);
         restored.registrations = Bytes::copy_from_slice(disk.registrations());
-        if !config.events.order_within.is_zero() {
+        if config.snapshot || !config.events.order_within.is_zero() {
             let told = DeliveredEvents::read(disk.snapshot(), config.rejoin_after_leave);
             Arc::make_mut(&mut config).events.told = Some(Arc::new(told));
         }

@@ -58,6 +58,25 @@ struct Life<N> {
 }
 
 impl<N: Network> Life<N> {
+    /// The lowest four bits of the seed select the options.
+    fn new(network: N, seed: u64) -> Self {
+        let [has_data_dir, seeks, is_ordered, is_encrypted] = [1, 2, 4, 8].map(|bit| seed & bit != 0);
+        let (setup, rng) =
+            (Setup { has_data_dir, seeks, is_ordered, is_encrypted }, SeededRng::of(seed, Purpose::Work, 0));
+        let (running, owed, optional, events, steps) = Default::default();
+        Life {
+            network,
+            setup,
+            rng,
+            members: Vec::from_iter(0..MEMBERS),
+            running,
+            owed,
+            optional,
+            events,
+            steps,
+        }
+    }
+
     fn run(&mut self, seconds: u64) {
         self.network.run(Duration::from_secs(seconds));
     }
@@ -187,14 +206,8 @@ impl<N: Network> Life<N> {
     }
 }
 
-/// The lowest four bits of the seed select the options.
 fn live(network: impl Network, seed: u64) {
-    let [has_data_dir, seeks, is_ordered, is_encrypted] = [1, 2, 4, 8].map(|bit| seed & bit != 0);
-    let (setup, rng) =
-        (Setup { has_data_dir, seeks, is_ordered, is_encrypted }, SeededRng::of(seed, Purpose::Work, 0));
-    let (running, owed, optional, events, steps) = Default::default();
-    let members = Vec::from_iter(0..MEMBERS);
-    let mut life = Life { network, setup, rng, members, running, owed, optional, events, steps };
+    let mut life = Life::new(network, seed);
     life.start(0);
     life.start(1);
     life.run(3);
@@ -219,4 +232,41 @@ fn members_find_each_other_and_get_each_event_once_in_the_simulator() {
 #[test]
 fn members_find_each_other_and_get_each_event_once_on_the_memory_network() {
     each_seed_parallel(0..16, |seed| live(memory::Memory::new(), seed));
+}
+
+/// The last member to leave has saved neither a peer nor the time of an event.
+fn leave_before_any_event(network: impl Network, seed: u64) {
+    let mut life = Life::new(network, seed | 1);
+    (0..MEMBERS).for_each(|host| life.start(host));
+    life.run(5);
+    for host in 0..MEMBERS {
+        life.network.begin_leave(host);
+        life.run(10);
+        life.network.crash(host);
+    }
+    life.running.clear();
+    (0..MEMBERS - 1).for_each(|host| life.start(host));
+    life.run(5);
+    life.send_event();
+    life.run(3);
+    life.start(MEMBERS - 1);
+    life.check();
+}
+
+#[test]
+fn the_last_member_to_leave_gets_the_events_that_it_missed() {
+    each_seed_parallel(0..16, |seed| leave_before_any_event(simulated::Simulated::new(seed), seed));
+    each_seed_parallel(0..16, |seed| leave_before_any_event(memory::Memory::new(), seed));
+}
+
+#[test]
+fn members_that_were_cut_off_before_a_full_stop_find_each_other_without_their_seed() {
+    each_seed_parallel(0..16, |seed| {
+        let mut life = Life::new(simulated::Simulated::new(seed), seed | 1);
+        (0..MEMBERS).for_each(|host| life.start(host));
+        life.run(5);
+        life.replace_all();
+        life.network.cut_off_all(Duration::from_secs(120));
+        life.restart_all();
+    });
 }

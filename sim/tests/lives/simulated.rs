@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tidings_core::{Command, Event, Restored, Seeds, View};
-use tidings_sim::{Checks, Cluster, Start};
+use tidings_sim::{Checks, Cluster, FaultKind, Start};
 
 use super::{Network, Setup};
 
@@ -16,12 +16,18 @@ impl Simulated {
         cluster.crash(0);
         Simulated(cluster)
     }
+
+    /// Drops all packets for a while.
+    pub(super) fn cut_off_all(&mut self, time: Duration) {
+        self.0.trouble(time, FaultKind::Loss { rate: 1.0, links: Default::default() }).run(time);
+    }
 }
 
 impl Network for Simulated {
     fn start(&mut self, host: usize, setup: Setup) {
         let mut config = setup.config(host);
         (config.trace, config.snapshot, config.rejoin_after_leave) = (true, setup.has_data_dir, true);
+        config.members.remember_failed = true;
         if host == self.0.hosts().len() {
             self.0.add(config);
         } else {

@@ -207,9 +207,9 @@ impl Serf {
     /// Records that this node is in a cluster, and delivers events from this time on.
     pub(crate) fn start_participating(&mut self, cx: &mut Context, from: LamportTime) {
         let Some(delivery) = self.delivery.as_mut().filter(|delivery| delivery.is_ordered()) else {
-            if from > self.events.min() {
-                // Otherwise, the next run would catch up on the events that this one skips.
-                self.update_snapshot(cx, |snapshot, now| snapshot.event(now, LamportTime(from.0 - 1)));
+            if from > self.events.min() || self.snapshot.as_ref().is_some_and(|it| !it.is_participating) {
+                // The next run catches up on the events that it has missed, but not on those that this one skips.
+                self.update_snapshot(cx, |snapshot, now| snapshot.note_participation(now, from));
             }
             return;
         };

@@ -8,6 +8,7 @@
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 use core::fmt::Write as _;
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -27,6 +28,10 @@ const INTERVAL: Duration = Duration::from_millis(500);
 const SIZE_MIN: u64 = 128 << 10;
 /// File size per alive member that triggers compaction: twice a generous line.
 const SIZE_PER_MEMBER: u64 = 256;
+/// Maximum number of failed members that are kept. More would crowd out the live ones when the next run picks a sample to join.
+const FAILED_MAX: usize = 4;
+/// Shows that a node without ordered delivery has been in a cluster, even if no event has advanced its clock.
+const PARTICIPATION: &str = "# events-from: 1";
 
 /// Produces the contents of a node's snapshot file, which saves the live members and Lamport clocks so that the node
 /// can rejoin after a restart.
@@ -36,6 +41,8 @@ const SIZE_PER_MEMBER: u64 = 256;
 #[derive(Clone, Debug)]
 pub struct Snapshot {
     alive: BTreeMap<Arc<str>, SocketAddr>,
+    /// The members in `alive` that have failed, oldest first.
+    failed: Vec<Arc<str>>,
     members_max: usize,
     /// Remember the members across a leave.
     rejoin: bool,
@@ -47,8 +54,10 @@ pub struct Snapshot {
     delivered: Option<DeliveredEvents>,
     /// Members are not recorded after a leave. Events are, if the node will rejoin.
     left: bool,
-    /// An earlier run was in a cluster.
+    /// An earlier run was in a cluster, and has recorded which events it skipped.
     pub(crate) was_member: bool,
+    /// This run or an earlier one has been in a cluster without ordered delivery.
+    pub(crate) is_participating: bool,
     /// Lines not handed out yet.
     pending: String,
     /// Bytes of the file, with the pending ones.
@@ -69,6 +78,7 @@ impl Snapshot {
     pub fn new(restored: &Restored, rejoin: bool, members_max: usize, now: Time) -> Self {
         Snapshot {
             alive: restored.alive.iter().map(|(name, addr)| (Arc::from(name.as_str()), *addr)).insert_all(),
+            failed: Vec::new(),
             members_max,
             rejoin,
             clock: restored.clock,
@@ -77,6 +87,7 @@ impl Snapshot {
             delivered: None,
             left: false,
             was_member: false,
+            is_participating: false,
             pending: String::new(),
             size: restored.size,
             last_flush: now,
@@ -93,6 +104,7 @@ impl Snapshot {
             !name.contains('\n') && (self.alive.len() < self.members_max || self.alive.contains_key(name));
         if !self.left && recordable {
             self.alive.insert(name.clone(), addr);
+            self.failed.retain(|it| it != name);
             self.line(now, format_args!("alive: {name} {addr}"));
         }
         self.write_clock(now, clock);
@@ -102,7 +114,20 @@ impl Snapshot {
     pub fn gone(&mut self, now: Time, clock: LamportTime, name: &str) {
         if !self.left && !name.contains('\n') {
             self.alive.remove(name);
+            self.failed.retain(|it| **it != *name);
             self.line(now, format_args!("not-alive: {name}"));
+        }
+        self.write_clock(now, clock);
+    }
+
+    /// Keeps a member that has failed, because it may be this node that is cut off. Drops the one that failed longest ago.
+    pub(crate) fn keep_failed(&mut self, now: Time, clock: LamportTime, name: &Arc<str>) {
+        if !self.left && self.alive.contains_key(name) && !self.failed.contains(name) {
+            self.failed.push(name.clone());
+        }
+        if self.failed.len() > FAILED_MAX {
+            let oldest = self.failed.remove(0);
+            self.gone(now, clock, &oldest);
         }
         self.write_clock(now, clock);
     }
@@ -153,6 +178,14 @@ impl Snapshot {
         if last > self.event_clock {
             self.event_clock = last;
             self.line(now, format_args!("event-clock: {last}"));
+        }
+    }
+
+    /// Without ordered delivery, records that this node is in a cluster and has skipped the events before `from`.
+    pub(crate) fn note_participation(&mut self, now: Time, from: LamportTime) {
+        self.event(now, last_seen(from));
+        if !self.left && !core::mem::replace(&mut self.is_participating, true) && self.event_clock.0 == 0 {
+            self.line(now, format_args!("{PARTICIPATION}"));
         }
     }
 
@@ -275,6 +308,8 @@ impl Snapshot {
         }
         if let Some(delivered) = self.delivered.as_ref().filter(|_| !self.left || self.rejoin) {
             delivered.write(&mut lines);
+        } else if self.is_participating && self.event_clock.0 == 0 && (!self.left || self.rejoin) {
+            let _ = writeln!(lines, "{PARTICIPATION}");
         }
         let (clock, event, query) = (self.clock, self.event_clock, self.query_clock);
         let _ = writeln!(lines, "clock: {clock}\nevent-clock: {event}\nquery-clock: {query}");

@@ -39,13 +39,18 @@ impl Serf {
 
     /// Returns whether the snapshot shows that an earlier run of this node was in a cluster, and remembers that.
     pub(crate) fn resume_membership(&mut self, cx: &Context, restored: &Restored) -> bool {
-        let had_events =
-            if self.is_ordered() { self.has_participated(cx) } else { restored.event_clock.0 > 0 };
-        let was_member = had_events || restored.alive.iter().any(|(name, _)| *name != cx.config.name);
-        if let Some(snapshot) = &mut self.snapshot {
-            snapshot.was_member = was_member;
+        let had_peers = restored.alive.iter().any(|(name, _)| *name != cx.config.name);
+        if self.is_ordered() {
+            return self.has_participated(cx) || had_peers;
         }
-        was_member
+        // Serf and releases up to 0.6.0 did not record which events they had skipped, so their peers alone are no reason to catch
+        // up. Peers are the only evidence if the adapter has not read the delivery records.
+        let is_recorded = cx.config.events.told.as_ref().map_or(had_peers, |told| told.from().0 > 0);
+        let was_member = is_recorded || restored.event_clock.0 > 0;
+        if let Some(snapshot) = &mut self.snapshot {
+            (snapshot.was_member, snapshot.is_participating) = (was_member, was_member);
+        }
+        was_member || had_peers
     }
 
     /// The address that the snapshot has for a member.
@@ -68,11 +73,14 @@ impl Serf {
                 snapshot.joined(now, clock, &member.identity.name, member.addr());
             }
             MemberEventKind::Join => snapshot.joined(now, clock, &members.local.name, members.local.addr),
+            MemberEventKind::Failed if cx.config.members.remember_failed => {
+                snapshot.keep_failed(now, clock, &member.identity.name);
+            }
             MemberEventKind::Leave | MemberEventKind::Failed => snapshot.gone(now, clock, member.name()),
             MemberEventKind::Update if recorded.is_some_and(|addr| addr != member.addr()) => {
                 snapshot.joined(now, clock, &member.identity.name, member.addr());
             }
-            // It was missing since the start.
+            // It was missing since the start, or was kept after it had failed.
             MemberEventKind::Reap if recorded.is_some() => snapshot.gone(now, clock, member.name()),
             MemberEventKind::Update | MemberEventKind::Reap => {}
         }

@@ -108,6 +108,25 @@ pub fn a_member_rejoins_after_a_leave_unless_it_forgets_its_cluster<H: Host>() {
     }
 }
 
+pub fn a_snapshot_of_an_earlier_release_causes_no_replay<H: Host>() {
+    let (a, _) = H::start(config("a"), Options::default());
+    H::wait(a.user_event("old", "", false)).unwrap();
+    let peer = format!("alive: a {}\n", a.local_addr());
+    // The first member skipped the event when it joined. The second delivered it, left, and skipped it when it joined again.
+    for (name, snapshot) in
+        [("b", peer.clone()), ("c", format!("{peer}event-clock: 1\nleave\n{peer}leave\n"))]
+    {
+        let (dir, mut config) = (tempfile::tempdir().unwrap(), config(name));
+        config.events.order_within = Duration::ZERO;
+        fs::write(dir.path().join("snapshot"), snapshot).unwrap();
+        let (node, mut events) = H::start(config, in_dir(dir.path()));
+        until_alive(&node, "a");
+        H::wait(a.user_event(name, "", false)).unwrap();
+        assert_eq!(next::<H>(&mut events, user_event), name);
+        H::wait(node.leave_and_shutdown()).unwrap();
+    }
+}
+
 pub fn a_retired_gossip_key_does_not_come_back<H: Host>() {
     let (dir, mut config) = (tempfile::tempdir().unwrap(), config("a"));
     let [old, new, spare] = [1, 2, 0].map(|byte| Bytes::from(vec![byte; 16]));
@@ -200,6 +219,7 @@ macro_rules! data_dir_tests {
             a_whole_cluster_restarts_without_seeds,
             a_restarted_member_gets_only_the_events_that_it_missed,
             a_member_rejoins_after_a_leave_unless_it_forgets_its_cluster,
+            a_snapshot_of_an_earlier_release_causes_no_replay,
             a_retired_gossip_key_does_not_come_back,
             a_directory_has_one_member_at_a_time,
             unusable_files_and_options_are_rejected,
