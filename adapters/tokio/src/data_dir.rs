@@ -20,8 +20,8 @@ use crate::os::{self, Lock};
 use crate::persist::PersistRequest;
 use crate::runtime::{Alarm as _, Runtime};
 
-/// Maximum number of saved members to rejoin through. Each one that responds costs a full state exchange.
-const SEEDS_MAX: usize = 16;
+/// The first this many addresses to rejoin through are spread over the whole list of saved members.
+const SPREAD: usize = 16;
 const REJOIN_INTERVAL: Duration = Duration::from_secs(30);
 
 pub(crate) struct DataDir {
@@ -123,13 +123,14 @@ impl DataDir {
     }
 }
 
-/// The saved members to rejoin through. They are spread over the list, because similar names tend to fail together, and
-/// start after this node's name, so that the members of a large cluster choose different ones.
+/// The saved members to rejoin through. Their order skips through the list, because similar names tend to fail together, and
+/// starts after this node's name, so that the members of a large cluster begin with different ones.
 pub(crate) fn former_members(name: &str, restored: &Restored) -> Seeds {
     let (before, after) = restored.alive.split_at(restored.alive.partition_point(|it| *it.0 < *name));
-    let others = after.iter().chain(before).filter(|it| it.0 != name);
-    let sample = others.step_by(restored.alive.len().div_ceil(SEEDS_MAX).max(1));
-    let mut seeds = Seeds::new(sample.map(|(name, addr)| format!("{name}/{addr}")), REJOIN_INTERVAL);
+    let others = Vec::from_iter(after.iter().chain(before).filter(|it| it.0 != name));
+    let step = others.len().div_ceil(SPREAD);
+    let spread = (0..step).flat_map(|first| others[first..].iter().step_by(step));
+    let mut seeds = Seeds::new(spread.map(|(name, addr)| format!("{name}/{addr}")), REJOIN_INTERVAL);
     seeds.former_members = true;
     seeds
 }

@@ -348,8 +348,8 @@ pub struct Members {
     /// Whether to ask the members to vote on who keeps this node's name when another node claims it, default on
     /// (EnableNameConflictResolution). If this node loses, it emits [`Event::NameLost`](crate::Event::NameLost).
     pub resolve_conflicts: bool,
-    /// Whether the [snapshot](super::Config::snapshot) keeps the four members that failed last, until they leave or are reaped.
-    /// A node that was cut off from its cluster can then still rejoin after a restart. Default off, as in Serf.
+    /// Whether the [snapshot](super::Config::snapshot) keeps up to 16 failed members, so that a node that was cut off from its
+    /// cluster can still rejoin after a restart. It also drops the members that left while the node was down. Default off, as in Serf.
     /// `Options::data_dir` of the drivers turns it on.
     pub remember_failed: bool,
     /// Name of this node's datacenter. Members of a different datacenter are rejected, so that two clusters do not

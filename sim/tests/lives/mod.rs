@@ -266,7 +266,52 @@ fn members_that_were_cut_off_before_a_full_stop_find_each_other_without_their_se
         (0..MEMBERS).for_each(|host| life.start(host));
         life.run(5);
         life.replace_all();
-        life.network.cut_off_all(Duration::from_secs(120));
+        // Failed members are reaped after a day.
+        life.network.cut_off_all(Duration::from_secs(if seed == 0 { 25 * 3600 } else { 120 }));
         life.restart_all();
     });
+}
+
+#[test]
+fn the_only_live_one_of_many_saved_members_is_found() {
+    for survivor in [1, 2, 19] {
+        let mut life = Life::new(memory::Memory::new(), 1);
+        life.members = Vec::from_iter(0..20);
+        (0..20).for_each(|host| life.start(host));
+        life.run(5);
+        life.network.begin_leave(0);
+        life.run(10);
+        (0..20).filter(|host| *host != survivor).for_each(|host| life.network.crash(host));
+        (life.members, life.running) = (vec![0, survivor], [survivor].into());
+        life.start(0);
+        life.check();
+    }
+}
+
+#[test]
+fn members_that_depart_during_a_downtime_do_not_pile_up_in_the_snapshot() {
+    for (leaves, most) in [(true, MEMBERS), (false, MEMBERS + 16)] {
+        let mut life = Life::new(simulated::Simulated::new(0), 1);
+        (0..MEMBERS).for_each(|host| life.start(host));
+        for new in MEMBERS..MEMBERS + 20 {
+            life.run(20);
+            let old = life.members.remove(1);
+            life.network.begin_leave(0);
+            life.run(10);
+            life.network.crash(0);
+            if leaves {
+                life.network.begin_leave(old);
+                life.run(10);
+            }
+            life.network.crash(old);
+            life.running.retain(|host| ![0, old].contains(host));
+            life.members.push(new);
+            life.start(new);
+            life.run(30);
+            life.start(0);
+            life.check();
+        }
+        life.run(20);
+        assert!(life.network.saved(0).len() <= most, "{:?}", life.network.saved(0));
+    }
 }

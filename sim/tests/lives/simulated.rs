@@ -1,5 +1,6 @@
 //! Runs the members in the simulator, with all its invariants.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use tidings_core::{Command, Event, Restored, Seeds, View};
@@ -15,6 +16,10 @@ impl Simulated {
         cluster.watch_from_now(Checks::new());
         cluster.crash(0);
         Simulated(cluster)
+    }
+
+    pub(super) fn saved(&self, host: usize) -> Vec<(String, SocketAddr)> {
+        Restored::read(self.0.host(host).disk().snapshot(), true, usize::MAX).alive
     }
 
     /// Drops all packets for a while.
@@ -33,7 +38,7 @@ impl Network for Simulated {
         } else {
             self.0.reconfigure(host, |old| *old = config);
         }
-        let saved = Restored::read(self.0.host(host).disk().snapshot(), true, usize::MAX).alive;
+        let saved = self.saved(host);
         self.0.start(host, if setup.has_data_dir { Start::Restored } else { Start::Fresh });
         if setup.has_data_dir {
             // The drivers do the same.

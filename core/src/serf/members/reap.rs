@@ -33,6 +33,7 @@ impl Serf {
         cx.timers.set_tick(Tick::Reap, cx.now + cx.config.members.reap_interval);
         let config = cx.config.clone();
         self.expire_non_members(cx.now, &config);
+        self.prune_snapshot(cx, members);
         let over: Vec<Member> = members
             .all_departed()
             .filter_map(|(name, departed)| {

@@ -28,8 +28,8 @@ const INTERVAL: Duration = Duration::from_millis(500);
 const SIZE_MIN: u64 = 128 << 10;
 /// File size per alive member that triggers compaction: twice a generous line.
 const SIZE_PER_MEMBER: u64 = 256;
-/// Maximum number of failed members that are kept. More would crowd out the live ones when the next run picks a sample to join.
-const FAILED_MAX: usize = 4;
+/// Maximum number of failed members that are kept. The next run keeps dialing them.
+const FAILED_MAX: usize = 16;
 /// Shows that a node without ordered delivery has been in a cluster, even if no event has advanced its clock.
 const PARTICIPATION: &str = "# events-from: 1";
 
@@ -54,6 +54,8 @@ pub struct Snapshot {
     delivered: Option<DeliveredEvents>,
     /// Members are not recorded after a leave. Events are, if the node will rejoin.
     left: bool,
+    /// The members from earlier runs have been compared with those of the cluster.
+    pub(crate) is_pruned: bool,
     /// An earlier run was in a cluster, and has recorded which events it skipped.
     pub(crate) was_member: bool,
     /// This run or an earlier one has been in a cluster without ordered delivery.
@@ -86,6 +88,7 @@ impl Snapshot {
             query_clock: restored.query_clock,
             delivered: None,
             left: false,
+            is_pruned: false,
             was_member: false,
             is_participating: false,
             pending: String::new(),

@@ -1,5 +1,6 @@
 //! The Serf layer's calls to the snapshot.
 
+use alloc::vec::Vec;
 use core::net::SocketAddr;
 
 use crate::config::Config;
@@ -8,7 +9,7 @@ use crate::context::timers::Tick;
 use crate::interface::event::MemberEventKind;
 use crate::interface::output::Output;
 use crate::interface::time::Time;
-use crate::members::member::Member;
+use crate::members::member::{Member, Status};
 use crate::members::table::Members;
 use crate::serf::Serf;
 use crate::serf::restart::restore::Restored;
@@ -80,9 +81,28 @@ impl Serf {
             MemberEventKind::Update if recorded.is_some_and(|addr| addr != member.addr()) => {
                 snapshot.joined(now, clock, &member.identity.name, member.addr());
             }
+            // A node that is still cut off has no other addresses.
+            MemberEventKind::Reap if cx.config.members.remember_failed && !members.others_alive() => {}
             // It was missing since the start, or was kept after it had failed.
             MemberEventKind::Reap if recorded.is_some() => snapshot.gone(now, clock, member.name()),
             MemberEventKind::Update | MemberEventKind::Reap => {}
+        }
+        self.snapshot_out(cx);
+    }
+
+    /// Once this run has found its cluster, removes the saved members that departed while the node was down. No event reports them.
+    pub(crate) fn prune_snapshot(&mut self, cx: &mut Context, members: &Members) {
+        let is_due = cx.config.members.remember_failed && members.others_alive();
+        let Some(snapshot) = self.snapshot.as_mut().filter(|it| is_due && !it.is_pruned) else { return };
+        snapshot.is_pruned = true;
+        let (now, clock) = (cx.now, self.clocks.member.now());
+        for name in Vec::from_iter(snapshot.members().keys().cloned()) {
+            match members.get(&name).map(Member::status) {
+                Some(Status::Left) => snapshot.gone(now, clock, &name),
+                // An unknown member may have yet to start after a full stop.
+                Some(Status::Failed) | None => snapshot.keep_failed(now, clock, &name),
+                Some(Status::None | Status::Alive | Status::Leaving) => {}
+            }
         }
         self.snapshot_out(cx);
     }

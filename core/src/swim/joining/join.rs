@@ -18,7 +18,7 @@ use crate::members::table::Members;
 use crate::swim::Swim;
 use crate::swim::joining::first_attempt::begin_first_attempt;
 use crate::swim::joining::join_table::{JOINS_MAX, Join, JoinRequest, JoinStep, OldEvents};
-use crate::swim::joining::seeds::add_unknown;
+use crate::swim::joining::seeds::{FORMER_MEMBERS_MAX, add_unknown};
 use crate::transport::Transport;
 use crate::transport::streams::{FormerMember, JoinId, Purpose, Stream};
 
@@ -125,7 +125,9 @@ impl Swim {
         loop {
             let Some(join) = self.joins.running(id) else { return };
             let most = if join.first_only { 1 } else { cx.config.stream.joins_max.max(1) };
-            if join.first_only && join.contacted > 0 {
+            if join.first_only && join.contacted > 0
+                || join.seeds && join.former_members && join.contacted >= FORMER_MEMBERS_MAX
+            {
                 join.todo.clear();
             }
             if join.running >= most {

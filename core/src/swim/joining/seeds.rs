@@ -46,6 +46,8 @@ const INTERVALS_MAX: u32 = 4;
 const STEPS_PER_INTERVAL: u32 = 10;
 /// The longest pause of a node that has lost all its peers too. Nobody shares its search, but each round logs a warning.
 const STEPS_ALONE: u32 = 3;
+/// Maximum number of former members to contact in a round. Each one that responds costs a full state exchange.
+pub(super) const FORMER_MEMBERS_MAX: usize = 16;
 
 /// An address without the zone that an IPv6 seed may have, because members do not advertise zones.
 type Endpoint = SocketAddr;
@@ -73,7 +75,7 @@ pub(crate) struct SeedSearch {
 
 impl SeedSearch {
     /// The join that makes up a round, and its addresses.
-    fn request(&self, members: &Members) -> (JoinRequest, Vec<String>) {
+    fn request(&mut self, members: &Members) -> (JoinRequest, Vec<String>) {
         // Two parts of a cluster exchange all events. A node whose peers have all failed is such a part, too.
         let has_peers = members.others_alive();
         let is_member = has_peers || members.with_status(Status::Failed) > 0;
@@ -90,7 +92,15 @@ impl SeedSearch {
             seeds: true,
             former_members: self.seeds.former_members,
         };
-        (request, self.seeds.addresses.clone())
+        let addresses = &mut self.seeds.addresses;
+        if !self.seeds.former_members {
+            return (request, addresses.clone());
+        }
+        // A long list takes several rounds. Any address may be the only live one.
+        let count = addresses.len().min(if has_peers { FORMER_MEMBERS_MAX } else { ADDRESSES_MAX });
+        let next = addresses[..count].to_vec();
+        addresses.rotate_left(count);
+        (request, next)
     }
 
     /// Counts a round that has ended, and returns the usual pause after it.
@@ -209,7 +219,7 @@ impl Swim {
     /// A round begins, unless one is under way.
     pub(crate) fn on_seeds_tick(&mut self, cx: &mut Context, members: &Members, transport: &mut Transport) {
         let Some(search) =
-            self.search.as_ref().filter(|search| !search.running && !members.local.is_leaving())
+            self.search.as_mut().filter(|search| !search.running && !members.local.is_leaving())
         else {
             return;
         };
