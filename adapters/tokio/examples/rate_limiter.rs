@@ -225,6 +225,9 @@ impl Limiter {
         {
             sleep(RETRY).await;
         }
+        if let lost @ 1.. = self.counts.lock().await.len() {
+            eprintln!("no member has taken over the counts of {lost} keys");
+        }
         Ok(self.node.leave_and_shutdown().await?)
     }
 }
@@ -234,10 +237,16 @@ async fn watch_notices(node: Handle) {
     while let Some(notice) = notices.next().await {
         match notice {
             Notice::DataDirWarning(text) => eprintln!("{text}"),
-            Notice::Event(event) if matches!(*event, Event::NameLost { .. }) => {
-                eprintln!("another member has this name; stopping");
-                let _ = node.shutdown().await;
-            }
+            Notice::Event(event) => match &*event {
+                Event::SeedsTried(tried) if tried.alone && tried.retries == 1 => {
+                    eprintln!("found no other member yet; seeds that failed: {:?}", tried.failures);
+                }
+                Event::NameLost { .. } => {
+                    eprintln!("another member has this name; stopping");
+                    let _ = node.shutdown().await;
+                }
+                _ => {}
+            },
             _ => {}
         }
     }
