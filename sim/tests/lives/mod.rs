@@ -315,3 +315,35 @@ fn members_that_depart_during_a_downtime_do_not_pile_up_in_the_snapshot() {
         assert!(life.network.saved(0).len() <= most, "{:?}", life.network.saved(0));
     }
 }
+
+/// The invariants know nothing of a second cluster, so this uses the memory network.
+#[test]
+fn a_restarted_member_does_not_pull_back_one_that_has_left() {
+    for seed in [1, 3] {
+        let mut life = Life::new(memory::Memory::new(), seed);
+        (0..MEMBERS).for_each(|host| life.start(host));
+        life.run(5);
+        life.network.crash(1);
+        life.start(1);
+        life.run(60);
+        life.network.begin_leave(2);
+        life.run(10);
+        life.network.crash(2);
+        life.network.start(2, Setup { has_data_dir: false, ..life.setup });
+        life.run(600);
+        assert_eq!(life.network.view(2).len(), 1, "{:?}", life.setup);
+    }
+}
+
+#[test]
+fn a_saved_member_that_never_returns_is_forgotten_after_a_day() {
+    let mut life = Life::new(simulated::Simulated::new(0), 3);
+    (0..MEMBERS).for_each(|host| life.start(host));
+    life.run(5);
+    (0..MEMBERS).for_each(|host| life.network.crash(host));
+    (0..2).for_each(|host| life.start(host));
+    for (hours, saved) in [(23, 3), (2, 2)] {
+        life.run(hours * 3600);
+        assert_eq!(life.network.saved(0).len(), saved);
+    }
+}

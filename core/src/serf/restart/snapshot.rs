@@ -54,8 +54,8 @@ pub struct Snapshot {
     delivered: Option<DeliveredEvents>,
     /// Members are not recorded after a leave. Events are, if the node will rejoin.
     left: bool,
-    /// The members from earlier runs have been compared with those of the cluster.
-    pub(crate) is_pruned: bool,
+    /// When the members from earlier runs were last compared with those of the cluster.
+    pub(crate) pruned_at: Option<Time>,
     /// An earlier run was in a cluster, and has recorded which events it skipped.
     pub(crate) was_member: bool,
     /// This run or an earlier one has been in a cluster without ordered delivery.
@@ -88,7 +88,7 @@ impl Snapshot {
             query_clock: restored.query_clock,
             delivered: None,
             left: false,
-            is_pruned: false,
+            pruned_at: None,
             was_member: false,
             is_participating: false,
             pending: String::new(),

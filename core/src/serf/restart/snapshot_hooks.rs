@@ -92,15 +92,23 @@ impl Serf {
 
     /// Once this run has found its cluster, removes the saved members that departed while the node was down. No event reports them.
     pub(crate) fn prune_snapshot(&mut self, cx: &mut Context, members: &Members) {
-        let is_due = cx.config.members.remember_failed && members.others_alive();
-        let Some(snapshot) = self.snapshot.as_mut().filter(|it| is_due && !it.is_pruned) else { return };
-        snapshot.is_pruned = true;
+        let config = &cx.config.members;
+        let is_due = |at: Time| cx.now.since(at) >= config.reconnect_timeout;
+        let Some(snapshot) = self
+            .snapshot
+            .as_mut()
+            .filter(|it| config.remember_failed && members.others_alive() && it.pruned_at.is_none_or(is_due))
+        else {
+            return;
+        };
         let (now, clock) = (cx.now, self.clocks.member.now());
+        let is_first = snapshot.pruned_at.replace(now).is_none();
         for name in Vec::from_iter(snapshot.members().keys().cloned()) {
             match members.get(&name).map(Member::status) {
-                Some(Status::Left) => snapshot.gone(now, clock, &name),
+                Some(Status::Failed) => snapshot.keep_failed(now, clock, &name),
                 // An unknown member may have yet to start after a full stop.
-                Some(Status::Failed) | None => snapshot.keep_failed(now, clock, &name),
+                None if is_first => snapshot.keep_failed(now, clock, &name),
+                None | Some(Status::Left) => snapshot.gone(now, clock, &name),
                 Some(Status::None | Status::Alive | Status::Leaving) => {}
             }
         }

@@ -12,7 +12,8 @@
 //! merges the whole cluster, so the members share that work: the more they are, the longer each one pauses.
 //!
 //! Seeds do not replace a list of former members, because either may have the only live address. That list continues as a
-//! *side search* with its own rounds, so that its dead addresses do not delay the seeds.
+//! *side search* with its own rounds, so that its dead addresses do not delay the seeds. It ends once it has found its members,
+//! because a member may later move to another cluster.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
@@ -28,6 +29,7 @@ use crate::context::notice::JoinOutcome;
 use crate::context::timers::{Key, Tick};
 use crate::interface::command::{Seeds, Token};
 use crate::interface::event::{Event, SeedsTried};
+use crate::interface::time::Time;
 use crate::members::member::Status;
 use crate::members::table::Members;
 use crate::swim::Swim;
@@ -71,9 +73,15 @@ pub(crate) struct SeedSearch {
     endpoints: Vec<Endpoint>,
     /// The search for former members that was under way when these seeds were set.
     side: Option<Box<SeedSearch>>,
+    /// When a side search first had peers.
+    found_at: Option<Time>,
 }
 
 impl SeedSearch {
+    fn retain_former_members(&mut self, keeps: impl Fn(&str) -> bool) {
+        self.seeds.addresses.retain(|it| it.rsplit_once('/').is_none_or(|(name, _)| keeps(name)));
+    }
+
     /// The join that makes up a round, and its addresses.
     fn request(&mut self, members: &Members) -> (JoinRequest, Vec<String>) {
         // Two parts of a cluster exchange all events. A node whose peers have all failed is such a part, too.
@@ -172,8 +180,10 @@ impl Swim {
         // The round that is under way ends by itself, and with it this flag.
         let running = old.is_some_and(|search| search.running);
         let (waited, endpoints) = (Duration::ZERO, Vec::new());
-        self.search =
-            Some(SeedSearch { seeds, rounds: 0, failed: 0, waited, running, endpoints, side }.into());
+        self.search = Some(
+            SeedSearch { seeds, rounds: 0, failed: 0, waited, running, endpoints, side, found_at: None }
+                .into(),
+        );
         cx.timers.set_tick(Tick::Seeds, cx.now);
     }
 
@@ -196,6 +206,18 @@ impl Swim {
         let Some(side) = self.side_search().filter(|it| !it.running && !members.local.is_leaving()) else {
             return;
         };
+        if members.others_alive() {
+            // Reconnecting covers the members that are known, and it gives up after the same time.
+            let has_time =
+                cx.now.since(*side.found_at.get_or_insert(cx.now)) < cx.config.members.reconnect_timeout;
+            side.retain_former_members(|name| has_time && members.get(name).is_none());
+        }
+        if side.seeds.addresses.is_empty() {
+            if let Some(search) = &mut self.search {
+                search.side = None;
+            }
+            return;
+        }
         side.running = true;
         let (request, addresses) = side.request(members);
         if self.join(cx, members, transport, request, &addresses).is_err() {
@@ -223,6 +245,10 @@ impl Swim {
         else {
             return;
         };
+        if search.seeds.former_members && cx.config.members.remember_failed {
+            // A member that has left may be in another cluster by now.
+            search.retain_former_members(|name| members.get(name).is_none_or(|it| it.status != Status::Left));
+        }
         let (request, addresses) = search.request(members);
         let running = self.join(cx, members, transport, request, &addresses).is_ok();
         if !running {
