@@ -96,15 +96,18 @@ def minimal() -> Iterator[Cell]:
         usage = resource.getrusage(resource.RUSAGE_CHILDREN)
         return usage.ru_utime + usage.ru_stime
 
-    for library in ("Tidings", "foca", "chitchat"):
-        with tempfile.TemporaryDirectory() as target:
-            name, before = library.lower(), cpu_seconds()
-            run(
-                f"cargo build -q --release --frozen --manifest-path benches/peers/minimal/Cargo.toml --features {name} --bin {name}",
-                CARGO_TARGET_DIR=target,
-            )
-            yield Cell(library, "CPU time of a release build", cpu_seconds() - before, "s")
-            yield Cell(library, "Size of the stripped binary", Path(target, "release", name).stat().st_size / 1e6, "MB")
+    for profile, suffix in (("release", ""), ("small", ", optimized for size")):
+        for library in ("Tidings", "foca", "chitchat"):
+            with tempfile.TemporaryDirectory() as target:
+                name, before = library.lower(), cpu_seconds()
+                run(
+                    f"cargo build -q --profile {profile} --frozen --manifest-path benches/peers/minimal/Cargo.toml "
+                    f"--features {name} --bin {name}",
+                    CARGO_TARGET_DIR=target,
+                )
+                size = Path(target, profile, name).stat().st_size
+                yield Cell(library, f"CPU time of a release build{suffix}", cpu_seconds() - before, "s")
+                yield Cell(library, f"Size of the stripped binary{suffix}", size / 1e6, "MB")
 
 
 def simulator() -> Iterator[Cell]:
