@@ -320,7 +320,7 @@ impl<R: Runtime> Driver<R> {
         let mut requests = std::mem::take(&mut self.pending.requests);
         for request in requests.drain(..) {
             match request {
-                Request::Command { command, waiting } => self.on_command(command.into_inner(), waiting),
+                Request::Command { command, waiting } => self.on_command(command, waiting),
                 Request::Inspect(inspector) => inspector(&self.node),
                 Request::Call(call) => self.on_call(call),
                 Request::LeaveAndShutdown => {

@@ -24,7 +24,6 @@ use crate::error::Error;
 use crate::events::{AnswerSender, Events, QueryStream, WeakPublisher, answers};
 use crate::metrics::SocketMetrics;
 use crate::requests::MemberAnswer;
-use crate::task::out_of_line::OutOfLine;
 use crate::task::{CommandWaiter, EndWatcher, Request, Shared};
 
 /// The result of [`Handle::join`] or [`Handle::rejoin`]: how many addresses were joined, and which ones failed.
@@ -454,7 +453,7 @@ impl Handle {
     ) -> Result<Reply, Error> {
         let (reply, receiver) = oneshot::channel();
         let waiting = CommandWaiter { reply, answers, member_answer };
-        Ok(self.send(Request::Command { command: OutOfLine::new(command), waiting }, receiver).await??)
+        Ok(self.send(Request::Command { command, waiting }, receiver).await??)
     }
 
     pub(crate) async fn send<T>(&self, request: Request, receiver: oneshot::Receiver<T>) -> Result<T, Error> {

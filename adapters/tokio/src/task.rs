@@ -18,7 +18,6 @@ use tidings_core::registry::RegistryView;
 use tidings_core::{Command, CommandError, Config, Node, Reply, View};
 use tokio::sync::{mpsc, oneshot};
 
-use self::out_of_line::OutOfLine;
 use crate::clock::SharedClock;
 use crate::error::Error;
 use crate::events::AnswerSender;
@@ -29,7 +28,7 @@ use crate::runtime::{Alarm as _, Runtime};
 /// A message from a handle to the node's task.
 pub(crate) enum Request {
     Command {
-        command: OutOfLine<Command>,
+        command: Command,
         waiting: CommandWaiter,
     },
     Inspect(Box<dyn FnOnce(&Node) + Send>),

@@ -1,7 +1,6 @@
 //! A box whose destructor is compiled once per crate.
 //!
-//! The compiler copies a destructor into every codegen unit that may drop the value. Those of a node and of a command have tens of
-//! kilobytes.
+//! The compiler copies a destructor into every codegen unit that may drop the value. That of a node has tens of kilobytes.
 
 use std::mem::ManuallyDrop;
 use std::ops::{Deref, DerefMut};
@@ -12,10 +11,6 @@ pub(crate) struct OutOfLine<T>(ManuallyDrop<Option<Box<T>>>);
 impl<T> OutOfLine<T> {
     pub(crate) fn new(value: T) -> Self {
         OutOfLine(ManuallyDrop::new(Some(Box::new(value))))
-    }
-
-    pub(crate) fn into_inner(mut self) -> T {
-        *self.0.take().expect("the box is full")
     }
 }
 
