@@ -34,7 +34,7 @@ pub struct Options {
     ///
     /// | The node saves | After a restart |
     /// | --- | --- |
-    /// | The live members, and up to 16 failed ones | It keeps trying them, next to any [seeds](crate::Handle::seek). It rejoins after a leave too, unless you set [`forget_cluster_on_leave`](Self::forget_cluster_on_leave) |
+    /// | The live members, and up to 16 failed ones | It tries them until it has rejoined, next to any [seeds](crate::Handle::seek). It rejoins after a leave too, unless you set [`forget_cluster_on_leave`](Self::forget_cluster_on_leave) |
     /// | Which events it has delivered | It skips them, and gets the recent ones that it missed. Subscribe at the start, as `spawn_with_events` does. To rule out duplicates after a crash, and gaps after a full stop, set [`order_within`](tidings_core::config::Events::order_within) |
     /// | Its services, checks and properties | It publishes them again, as with [`durable`](tidings_core::config::Registry::durable) |
     /// | The gossip keys, once they have changed | They replace the configured keys |
