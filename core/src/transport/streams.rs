@@ -4,8 +4,7 @@ use alloc::boxed::Box;
 use alloc::string::String;
 use core::net::SocketAddr;
 
-use hashbrown::HashMap;
-
+use crate::collections::id_map::IdMap;
 use crate::interface::error::Misuse;
 use crate::interface::input::StreamId;
 use crate::members::table::Name;
@@ -72,7 +71,7 @@ pub(crate) struct Stream {
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Streams {
-    pub(crate) open: HashMap<StreamId, Stream, foldhash::fast::FixedState>,
+    pub(crate) open: IdMap<StreamId, Stream>,
     pub(crate) next: u64,
     /// How many of them peers opened, without those for requests.
     pub(crate) accepted: usize,

@@ -18,7 +18,7 @@ use crate::members::table::Members;
 use crate::swim::Swim;
 use crate::swim::joining::first_attempt::begin_first_attempt;
 use crate::swim::joining::join_table::{JOINS_MAX, Join, JoinRequest, JoinStep, OldEvents};
-use crate::swim::joining::seeds::{FORMER_MEMBERS_MAX, add_unknown};
+use crate::swim::joining::seeds::{FORMER_MEMBERS_MAX, add_unknown, split_former_member};
 use crate::transport::Transport;
 use crate::transport::streams::{FormerMember, JoinId, Purpose, Stream};
 
@@ -101,7 +101,7 @@ impl Swim {
         };
         let mut dialled = Vec::new();
         for address in addresses {
-            let former = address.rsplit_once('/').filter(|_| request.former_members);
+            let former = split_former_member(address).filter(|_| request.former_members);
             let step = parse(former.map_or(address, |(_, rest)| rest), cx.config.default_port());
             if let (Some((name, _)), Ok(JoinStep::Dial(addr))) = (former, &step) {
                 join.expected.insert(*addr, name.into());

@@ -58,6 +58,11 @@ const fn endpoint(addr: SocketAddr) -> Endpoint {
     SocketAddr::new(addr.ip(), addr.port())
 }
 
+/// Splits `name/address`. Only the name can contain a slash.
+pub(super) fn split_former_member(entry: &str) -> Option<(&str, &str)> {
+    entry.rsplit_once('/')
+}
+
 #[derive(Clone, Debug)]
 pub(crate) struct SeedSearch {
     seeds: Seeds,
@@ -79,7 +84,7 @@ pub(crate) struct SeedSearch {
 
 impl SeedSearch {
     fn retain_former_members(&mut self, keeps: impl Fn(&str) -> bool) {
-        self.seeds.addresses.retain(|it| it.rsplit_once('/').is_none_or(|(name, _)| keeps(name)));
+        self.seeds.addresses.retain(|it| split_former_member(it).is_none_or(|(name, _)| keeps(name)));
     }
 
     /// The join that makes up a round, and its addresses.
