@@ -53,8 +53,8 @@ pub struct Registry {
     pub own_records_max: usize,
     /// Maximum number of tombstones (markers of deleted records), default 65,536; the oldest are evicted first.
     pub tombstones_max: usize,
-    /// How long to keep tombstones (markers of deleted records), default 72 h. If a network partition lasts longer than
-    /// this, deleted records may briefly reappear when it heals.
+    /// How long to keep tombstones (markers of deleted records), default 72 h, unless `tombstones_max` evicts them first.
+    /// If a network partition lasts longer than that, deleted records may briefly reappear when it heals.
     pub tombstone_for: Duration,
     /// Whether to discard the text that health checks output and store only their status, default off.
     pub discard_output: bool,

@@ -319,16 +319,16 @@ impl SyncSession {
                 if last {
                     needed.sort_unstable();
                     let needed = core::mem::take(needed);
-                    self.send(Outgoing::new(Baseline::default(), select(&self.baseline, &needed)), false);
+                    self.send(Outgoing::new(select(&self.baseline, &needed)), false);
                 }
                 Ok(())
             }
             (Frame::NeedAll, Role::Dialler { .. }) => {
-                self.send(Outgoing::new(self.baseline.clone(), table.deletions()), false);
+                self.send(Outgoing::everything(self.baseline.clone(), table, []), false);
                 Ok(())
             }
             (Frame::NeedAll, Role::Pusher(update)) => {
-                let outgoing = Outgoing::new(Baseline::default(), [update.clone()]);
+                let outgoing = Outgoing::new([update.clone()]);
                 self.send(outgoing, true);
                 Ok(())
             }
@@ -353,7 +353,7 @@ impl SyncSession {
             (Frame::Fetch(keys), Role::Accepter { decoder: None, .. }) => {
                 let pending = read_updates(keys, table.seed(), texts).map_err(fault)?;
                 let known = pending.iter().filter_map(|update| table.latest(update.key()));
-                self.send(Outgoing::new(Baseline::default(), known.collect::<Vec<_>>()), false);
+                self.send(Outgoing::new(known), false);
                 Ok(())
             }
             _ => Err(UNEXPECTED),
@@ -451,17 +451,15 @@ impl SyncSession {
             core::mem::take(&mut self.replies).into_iter().map(|it| table.newer_than(&it).unwrap_or(it));
         let (outgoing, last) = match &self.role {
             Role::Accepter { lacking: MissingRecords::All, .. } => {
-                (Outgoing::new(self.baseline.clone(), table.deletions().chain(replies)), false)
+                (Outgoing::everything(self.baseline.clone(), table, replies), false)
             }
             Role::Accepter { lacking: MissingRecords::These(digests), .. } => {
                 // What the other side has just sent may have replaced some.
                 let holds = |update: &Update| table.latest(update.key()).as_ref() == Some(update);
                 let lacking = select(&self.baseline, digests).filter(holds);
-                (Outgoing::new(Baseline::default(), lacking.chain(replies).collect::<Vec<_>>()), false)
+                (Outgoing::new(lacking.chain(replies)), false)
             }
-            Role::Dialler { .. } | Role::Fetcher | Role::Pusher(_) => {
-                (Outgoing::new(Baseline::default(), replies), true)
-            }
+            Role::Dialler { .. } | Role::Fetcher | Role::Pusher(_) => (Outgoing::new(replies), true),
         };
         let awaited = core::mem::take(&mut self.awaited);
         if awaited || outgoing.peek().is_some() {

@@ -3,6 +3,7 @@
 mod capacity;
 mod dropped;
 mod expired;
+mod tombstones;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -12,6 +13,8 @@ use self::capacity::Pressure;
 use self::dropped::Dropped;
 pub(crate) use self::dropped::Originals;
 use self::expired::ExpiredDeletions;
+pub(crate) use self::tombstones::Deletions;
+use self::tombstones::Tombstones;
 use super::node::NodeInfo;
 use super::precedence::{CurrentEntry, precedence};
 use super::properties::{self, PropertyIndex};
@@ -41,23 +44,13 @@ pub(crate) enum MergeResult {
     Full,
 }
 
-/// The deletion of a record, remembered until `until` so that no late copy of the record brings it back.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Tombstone {
-    stamp: Stamp,
-    until: Time,
-}
-
 /// The records that a node holds, and the deletions it remembers. A key has one or the other, never both.
 #[derive(Clone, Debug)]
 pub(crate) struct Table {
     /// The hash seed of `records`.
     seed: u64,
     records: Trie<Record>,
-    /// By position and key. Comparing positions reads no text.
-    tombstones: BTreeMap<(u64, Key), Tombstone>,
-    /// The keys of `tombstones` in the order in which they expire.
-    expiring: BTreeSet<(Time, Key)>,
+    tombstones: Tombstones,
     expired: ExpiredDeletions,
     /// Memory that `records` take.
     bytes: usize,
@@ -101,8 +94,7 @@ impl Table {
             seed,
             records: Trie::new(),
             bytes: 0,
-            tombstones: BTreeMap::new(),
-            expiring: BTreeSet::new(),
+            tombstones: Tombstones::new(seed),
             expired: ExpiredDeletions::default(),
             dropped: Dropped::new(seed),
             pressure: Pressure::default(),
@@ -179,9 +171,7 @@ impl Table {
         if let Some(record) = self.records.get(position, key) {
             return CurrentEntry::Record(record);
         }
-        self.tombstones
-            .get(&(position, key.clone()))
-            .map_or(CurrentEntry::Nothing, |it| CurrentEntry::Deletion(it.stamp))
+        self.tombstones.get(position, key.lent()).map_or(CurrentEntry::Nothing, CurrentEntry::Deletion)
     }
 
     /// The latest update of a key that is known.
@@ -203,8 +193,8 @@ impl Table {
     }
 
     /// Every deletion that is remembered.
-    pub(crate) fn deletions(&self) -> impl Iterator<Item = Update> {
-        self.tombstones.iter().map(|((_, key), tombstone)| Update::Delete(key.clone(), tombstone.stamp))
+    pub(crate) fn deletions(&self) -> Deletions {
+        self.tombstones.snapshot()
     }
 
     /// Digests of the records that there is still no room for. They count as held when tables are compared,
@@ -322,7 +312,7 @@ impl Table {
                     let old = old.cloned();
                     put(self, record, old)
                 }
-                Update::Delete(key, stamp) => self.insert_tombstone(key, stamp, until),
+                Update::Delete(key, stamp) => self.insert_tombstone(&key, stamp, until),
             },
         }
     }
@@ -351,7 +341,7 @@ impl Table {
         if let Some(original) = original {
             self.dropped.insert_copy(&record, original);
         }
-        self.remove_tombstone(position, record.key());
+        self.tombstones.remove(position, record.key().lent());
         if record.key().kind == Kind::Service {
             self.latest_registration = self.latest_registration.max(record.registered_at());
         }
@@ -433,42 +423,22 @@ impl Table {
         old
     }
 
-    fn insert_tombstone(&mut self, key: Key, stamp: Stamp, until: Time) -> MergeResult {
-        let position = key.hash(self.seed);
-        self.remove_tombstone(position, &key);
-        if self.dropped.stamp_of(&key).is_some_and(|evicted| evicted <= stamp) {
-            self.dropped.remove(&key);
+    fn insert_tombstone(&mut self, key: &Key, stamp: Stamp, until: Time) -> MergeResult {
+        if self.dropped.stamp_of(key).is_some_and(|evicted| evicted <= stamp) {
+            self.dropped.remove(key);
         }
-        let old = self.take_out(&key);
-        self.tombstones.insert((position, key.clone()), Tombstone { stamp, until });
-        self.expiring.insert((until, key));
+        let old = self.take_out(key);
+        self.tombstones.insert(key.hash(self.seed), key.lent(), stamp, until);
         while self.tombstones.len() > self.limits.tombstones {
-            self.drop_oldest_tombstone();
+            self.tombstones.pop();
         }
         MergeResult::Applied(old)
     }
 
-    fn remove_tombstone(&mut self, position: u64, key: &Key) {
-        if !self.tombstones.is_empty()
-            && let Some(tombstone) = self.tombstones.remove(&(position, key.clone()))
-        {
-            self.expiring.remove(&(tombstone.until, key.clone()));
-        }
-    }
-
-    /// Returns the owner and the stamp of the deletion.
-    fn drop_oldest_tombstone(&mut self) -> Option<(Text, Stamp)> {
-        let (_, key) = self.expiring.pop_first()?;
-        let owner = key.owner.clone();
-        let tombstone = self.tombstones.remove(&(key.hash(self.seed), key));
-        debug_assert!(tombstone.is_some(), "both collections change together");
-        Some((owner, tombstone?.stamp))
-    }
-
     /// Forgets tombstones whose time is over. This table must have been compared with a peer's since it got them.
     pub(crate) fn expire(&mut self, now: Time, keeps_stamps: bool) {
-        while self.expiring.first().is_some_and(|(until, _)| *until <= now) {
-            if let Some((owner, stamp)) = self.drop_oldest_tombstone().filter(|_| keeps_stamps) {
+        while self.tombstones.next_expiry().is_some_and(|until| until <= now) {
+            if let Some((owner, stamp)) = self.tombstones.pop().filter(|_| keeps_stamps) {
                 self.expired.insert(owner, stamp);
             }
         }
@@ -477,13 +447,7 @@ impl Table {
     /// Forgets everything of an owner, which is no member any more.
     pub(crate) fn forget(&mut self, owner: &str) {
         self.take_out_where(owner, |_| true);
-        // Many owners may be forgotten at once, so no step passes over the deletions of others.
-        let start = owner_position(self.seed, owner);
-        let least = Key { owner: "".into(), node: "".into(), kind: Kind::Node, id: "".into() };
-        let deleted = self.tombstones.range((start, least)..).map(|(at, _)| at);
-        let deleted = deleted.take_while(|(position, _)| *position <= start | u64::from(u32::MAX));
-        let deleted: Vec<(u64, Key)> = deleted.filter(|(_, key)| *key.owner == *owner).cloned().collect();
-        deleted.iter().for_each(|(position, key)| self.remove_tombstone(*position, key));
+        self.tombstones.remove_owner(owner);
         self.expired.remove(owner);
         self.forget_dropped(owner);
         self.restore_owner(owner);

@@ -7,7 +7,7 @@ use super::{TimeLeft, WINDOW};
 use crate::registry::anti_entropy::baseline::Baseline;
 use crate::registry::anti_entropy::frames::FRAME_FILL;
 use crate::registry::record::Update;
-use crate::registry::table::Table;
+use crate::registry::table::{Deletions, Table};
 
 /// Updates being sent, frame by frame.
 #[derive(Clone, Debug, Default)]
@@ -15,20 +15,27 @@ pub(super) struct Outgoing {
     /// All records of this baseline, from rank `at` on.
     pub(super) all: Baseline,
     at: usize,
-    /// Sent after them.
+    /// Sent after the records.
+    deletions: Deletions,
+    /// Sent last.
     pub(super) list: VecDeque<Update>,
     /// Frames that may be sent now.
     pub(super) credit: usize,
 }
 
 impl Outgoing {
-    pub(super) fn new(all: Baseline, list: impl IntoIterator<Item = Update>) -> Self {
-        Outgoing { all, at: 0, list: list.into_iter().collect(), credit: WINDOW }
+    pub(super) fn new(list: impl IntoIterator<Item = Update>) -> Self {
+        Outgoing { list: list.into_iter().collect(), credit: WINDOW, ..Outgoing::default() }
+    }
+
+    /// All records and tombstones, and then `list`.
+    pub(super) fn everything(all: Baseline, table: &Table, list: impl IntoIterator<Item = Update>) -> Self {
+        Outgoing { all, deletions: table.deletions(), ..Outgoing::new(list) }
     }
 
     pub(super) fn peek(&self) -> Option<Update> {
         let next = self.all.next(self.at).map(|(_, record)| Update::Put(record.clone()));
-        next.or_else(|| self.list.front().cloned())
+        next.or_else(|| self.deletions.peek()).or_else(|| self.list.front().cloned())
     }
 
     fn advance(&mut self) {
@@ -37,7 +44,9 @@ impl Outgoing {
             None => {
                 // Behind the last record, the next look costs nothing.
                 self.at = self.all.end();
-                self.list.pop_front();
+                if !self.deletions.advance() {
+                    self.list.pop_front();
+                }
             }
         }
     }

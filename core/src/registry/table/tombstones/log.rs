@@ -1,0 +1,209 @@
+//! Tombstones in the order of their arrival, packed into blocks.
+//!
+//! A cluster whose IDs never repeat keeps every member at `registry.tombstones_max`, so tombstones can far outnumber the
+//! records. Packing them saves an allocation for each ID, and lets a sync share the blocks instead of copying them.
+
+use alloc::borrow::Cow;
+use alloc::collections::VecDeque;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use super::packed_id::{self, PackedId};
+use crate::interface::time::Time;
+use crate::registry::record::{Key, Kind, LentKey, Stamp, Update};
+use crate::registry::service::Text;
+use crate::wire::msgpack::{Dialect, Reader, Writer};
+
+/// Slots in a block. It divides the range of [`SlotId`].
+const BLOCK_LEN: usize = 256;
+/// Bounds the time per tombstone if IDs have nothing in common.
+const TEMPLATES_SEARCHED: usize = 32;
+
+/// Numbers the slots consecutively. It wraps around, which is safe because a log is much shorter than its range.
+pub(super) type SlotId = u32;
+
+/// The deletion of a record, remembered until `until` so that no late copy of the record brings it back.
+pub(super) struct Tombstone<'a> {
+    owner: &'a str,
+    node: &'a str,
+    kind: Kind,
+    id: Cow<'a, str>,
+    pub(super) stamp: Stamp,
+    until: Time,
+}
+
+impl<'a> Tombstone<'a> {
+    pub(super) const fn new(key: LentKey<'a>, stamp: Stamp, until: Time) -> Self {
+        let LentKey { owner, node, kind, id } = key;
+        Tombstone { owner, node, kind, id: Cow::Borrowed(id), stamp, until }
+    }
+
+    pub(super) fn key(&self) -> LentKey<'_> {
+        LentKey { owner: self.owner, node: self.node, kind: self.kind, id: &self.id }
+    }
+}
+
+/// What the tombstones of one owner share.
+#[derive(Debug)]
+pub(super) struct Owner {
+    pub(super) name: Text,
+    /// One of its generations. The slots have only their distance from it.
+    pub(super) generation: u64,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Slot {
+    pub(super) owner: Arc<Owner>,
+    pub(super) until: Time,
+    /// The distance to the owner's previous slot, or 0 if there is none.
+    pub(super) gap: u32,
+    /// Where the slot's values start in [`Block::values`].
+    start: u32,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Block {
+    slots: Vec<Slot>,
+    /// For each slot, in MessagePack: kind, the offset of the ID's template, the ID's digits, node (nil for the owner),
+    /// generation and version. A template precedes the first slot that uses it.
+    values: Vec<u8>,
+    /// The offsets of the templates, until the block is full.
+    templates: Vec<usize>,
+}
+
+impl Block {
+    fn template(&self, offset: usize) -> Option<&[u8]> {
+        Reader::new(&self.values[offset..]).bytes().ok()
+    }
+
+    /// Returns its offset.
+    fn add_template(&mut self, template: &[u8]) -> usize {
+        let known = self
+            .templates
+            .iter()
+            .rev()
+            .take(TEMPLATES_SEARCHED)
+            .find(|it| self.template(**it) == Some(template));
+        known.copied().unwrap_or_else(|| {
+            let offset = self.values.len();
+            self.templates.push(offset);
+            Writer::new(&mut self.values, Dialect::Gossip).bytes(template);
+            offset
+        })
+    }
+}
+
+/// Replaces the kind of a removed tombstone.
+const VACANT: u8 = 0x7f;
+
+/// A queue of slots, each of which holds a tombstone or is vacant. Clones share their blocks.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Log {
+    blocks: VecDeque<Arc<Block>>,
+    first: SlotId,
+    len: u32,
+}
+
+impl Log {
+    /// A log whose first slot gets this ID.
+    #[cfg(test)]
+    pub(super) fn starting_at(first: SlotId) -> Self {
+        assert_eq!(first as usize % BLOCK_LEN, 0);
+        Log { first, ..Log::default() }
+    }
+
+    /// The number of slots, including vacant ones.
+    pub(super) const fn len(&self) -> usize {
+        self.len as usize
+    }
+
+    pub(super) const fn first(&self) -> SlotId {
+        self.first
+    }
+
+    /// The ID of the next slot to be added.
+    pub(super) const fn end(&self) -> SlotId {
+        self.first.wrapping_add(self.len)
+    }
+
+    /// The index of a slot's block, and of the slot within it.
+    fn locate(&self, id: SlotId) -> Option<(usize, usize)> {
+        let offset = id.wrapping_sub(self.first);
+        let at = self.first as usize % BLOCK_LEN + offset as usize;
+        (offset < self.len).then_some((at / BLOCK_LEN, at % BLOCK_LEN))
+    }
+
+    pub(super) fn slot(&self, id: SlotId) -> Option<&Slot> {
+        self.locate(id).map(|(block, at)| &self.blocks[block].slots[at])
+    }
+
+    /// `None` if the slot is vacant, or is no longer in the log.
+    pub(super) fn get(&self, id: SlotId) -> Option<Tombstone<'_>> {
+        let (block, at) = self.locate(id)?;
+        let block = &self.blocks[block];
+        let Slot { owner, until, start, .. } = &block.slots[at];
+        let mut r = Reader::new(&block.values[*start as usize..]);
+        let kind = Kind::from_u8(r.u8().ok()?)?;
+        let id = packed_id::unpack(block.template(r.u64().ok()? as usize)?, r.bytes().ok()?)?;
+        let node = if r.take_nil() { &owner.name } else { r.str().ok()? };
+        let generation = owner.generation.wrapping_add(r.u64().ok()?);
+        let stamp = Stamp { generation, version: r.u64().ok()? };
+        Some(Tombstone { owner: &owner.name, node, kind, id: id.into(), stamp, until: *until })
+    }
+
+    /// The tombstone in a slot, as it is sent to other members.
+    pub(super) fn update(&self, id: SlotId) -> Option<Update> {
+        let (tombstone, owner) = (self.get(id)?, self.slot(id)?.owner.name.clone());
+        let node = if *tombstone.node == *owner { owner.clone() } else { tombstone.node.into() };
+        Some(Update::Delete(
+            Key { owner, node, kind: tombstone.kind, id: tombstone.id.into() },
+            tombstone.stamp,
+        ))
+    }
+
+    /// The tombstones, oldest first.
+    pub(super) fn iter(&self) -> impl Iterator<Item = (SlotId, Tombstone<'_>)> {
+        (0..self.len).map(|offset| self.first.wrapping_add(offset)).filter_map(|id| Some((id, self.get(id)?)))
+    }
+
+    pub(super) fn push(&mut self, tombstone: &Tombstone<'_>, owner: Arc<Owner>, gap: u32) {
+        if self.blocks.back().is_none_or(|block| block.slots.len() == BLOCK_LEN) {
+            self.blocks.push_back(Arc::default());
+        }
+        let Some(block) = self.blocks.back_mut().map(Arc::make_mut) else { return };
+        let (key, Tombstone { stamp, until, .. }) = (tombstone.key(), tombstone);
+        let PackedId { template, digits } = packed_id::pack(key.id);
+        let (template, generation) =
+            (block.add_template(&template), stamp.generation.wrapping_sub(owner.generation));
+        block.slots.push(Slot { owner, until: *until, gap, start: block.values.len() as u32 });
+        let mut w = Writer::new(&mut block.values, Dialect::Gossip);
+        w.uint(key.kind as u64).uint(template as u64).bytes(&digits);
+        let w = if key.node == key.owner { w.nil() } else { w.str(key.node) };
+        w.uint(generation).uint(stamp.version);
+        if block.slots.len() == BLOCK_LEN {
+            // `shrink_to_fit` may leave the spare capacity allocated.
+            (block.values, block.templates) = (block.values.to_vec(), Vec::new());
+        }
+        self.len += 1;
+    }
+
+    pub(super) fn is_vacant(&self, id: SlotId) -> bool {
+        let is_vacant = |block: &Block, at: usize| block.values[block.slots[at].start as usize] == VACANT;
+        self.locate(id).is_some_and(|(block, at)| is_vacant(&self.blocks[block], at))
+    }
+
+    pub(super) fn vacate(&mut self, id: SlotId) {
+        if let Some((block, at)) = self.locate(id) {
+            let block = Arc::make_mut(&mut self.blocks[block]);
+            block.values[block.slots[at].start as usize] = VACANT;
+        }
+    }
+
+    /// Removes the first slot. The log must not be empty.
+    pub(super) fn pop(&mut self) {
+        (self.first, self.len) = (self.first.wrapping_add(1), self.len - 1);
+        if (self.first as usize).is_multiple_of(BLOCK_LEN) {
+            self.blocks.pop_front();
+        }
+    }
+}
