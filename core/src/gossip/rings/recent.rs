@@ -1,5 +1,6 @@
 //! Recent updates by ID, for digests and requests.
 
+use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
@@ -125,7 +126,8 @@ type Hashed<V> = HashMap<u64, V, foldhash::fast::FixedState>;
 /// Updates by ID.
 #[derive(Clone, Debug)]
 pub(super) struct RecentUpdates {
-    entries: Hashed<Entry>,
+    /// Boxed, because at the limit half of the table is empty.
+    entries: Hashed<Box<Entry>>,
     /// The updates that were only marked as seen, each with the number of digests that passed it. They outnumber the
     /// entries, and need none of their fields. No ID is in both maps.
     seen: Hashed<u8>,
@@ -207,12 +209,12 @@ impl RecentUpdates {
                 // The same update from another originator.
                 self.bytes -= known.bytes.len();
                 let (waited, named) = (known.waits, known.advertised);
-                *known = Entry { advertised: named, waits: waited || waits, ..entry };
+                **known = Entry { advertised: named, waits: waited || waits, ..entry };
                 waited
             }
             hash_map::Entry::Vacant(slot) => {
                 let seen = self.seen.remove(&id);
-                slot.insert(Entry { advertised: seen.unwrap_or(0), ..entry });
+                slot.insert(Box::new(Entry { advertised: seen.unwrap_or(0), ..entry }));
                 if seen.is_none() {
                     self.order.push_back((now, id));
                 }
@@ -305,7 +307,7 @@ impl RecentUpdates {
 
     /// An update whose content is stored.
     pub(super) fn get(&self, id: Id) -> Option<&Entry> {
-        self.entries.get(&id).filter(|entry| !entry.bytes.is_empty())
+        self.entries.get(&id).map(Box::as_ref).filter(|entry| !entry.bytes.is_empty())
     }
 
     /// The next digest: up to `max` updates older than `young` that still need advertising. Counts each as advertised.
