@@ -6,7 +6,7 @@ use bytes::Bytes;
 use http::header::{
     ACCEPT, ACCEPT_ENCODING, CONNECTION, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, VARY,
 };
-use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::{Body as _, Incoming};
 use tidings_agent_access::Caller;
@@ -21,7 +21,7 @@ use super::half_close::ClientStream;
 use super::limits::Limits;
 use super::params::{self, Params};
 use super::progress::Progress;
-use super::request::{Api, Head, Peer, Request, Served};
+use super::request::{Api, Head, LargeBody, Peer, Request, Served};
 use super::response::{self, Body, Response};
 use super::streaming_body::{Outgoing, Payload};
 use super::written::{chunked_form, compress, indented};
@@ -36,47 +36,94 @@ pub struct Style {
 /// A response, and what is to be dropped when it has been sent.
 pub(super) type Sent = (http::Response<Outgoing>, Option<oneshot::Sender<()>>);
 
-/// Reads a request and encodes its response. `None`: the client hung up, and the request was dropped.
-pub(super) async fn respond<A: Api>(
-    api: &A,
-    admitted: &Admitted,
-    stream: &ClientStream,
-    from: &Peer,
-    limits: Limits,
-    style: Style,
-    request: http::Request<Incoming>,
-) -> Option<Sent> {
-    stream.set_endless(false);
-    let (head, body) = request.into_parts();
-    let params = Params::parse(head.uri.query().unwrap_or_default()).with_cache_control(&head.headers);
-    let pretty = style.pretty || params.has("pretty");
-    let gzip = accepts_gzip(line(&head.headers, &ACCEPT_ENCODING));
-    let ResponseFormat { as_text, as_metrics } =
-        ResponseFormat::of(line(&head.headers, &ACCEPT), params.get("format"));
-    let path = head.uri.path().to_owned();
-    let known = Head { from, method: &head.method, path: &path, headers: &head.headers, params: &params };
-    let has_body = !body.is_end_stream();
-    let is_blocking = is_blocking(&known);
-    let credentials = credentials(&known);
-    api.prepare(&known).await;
-    let mut under_way = None;
-    let mut large = None;
-    let admission = admit(api, admitted, &known, &mut under_way)
-        .and_then(|()| api.large_body(&known).map(|permit| large = permit));
-    let limits = Limits { body_max: large.as_ref().map_or(limits.body_max, |it| it.bytes_max), ..limits };
-    let body = match admission {
-        Ok(()) => match head.uri.query().and_then(params::find_invalid) {
-            Some(name) => Err(Response::bad(format!("the parameter {name:?} is not valid UTF-8"))),
-            None => read(body, limits).await,
-        },
-        Err(refusal) => Err(refusal),
-    };
-    let (is_refused, start) = (body.is_err(), Instant::now());
-    let mut answer = match body {
-        Ok(body) => {
-            let request = Request {
+/// What all requests on one connection share.
+pub(super) struct Client<'a, A> {
+    pub(super) api: &'a A,
+    pub(super) admitted: &'a Admitted,
+    pub(super) stream: &'a ClientStream,
+    pub(super) from: &'a Peer,
+    pub(super) limits: Limits,
+    pub(super) style: Style,
+}
+
+/// What the response needs to know about its request. Unlike the request's head, it does not keep hyper's buffer alive.
+struct Exchange {
+    method: Method,
+    path: String,
+    pretty: bool,
+    gzip: bool,
+    has_body: bool,
+    is_blocking: bool,
+    is_refused: bool,
+    start: Instant,
+    under_way: Option<UnderWay>,
+    _large: Option<LargeBody>,
+}
+
+impl<A: Api> Client<'_, A> {
+    /// Reads a request and encodes its response. `None`: the client hung up, and the request was dropped.
+    ///
+    /// A blocking query keeps this future for minutes, so each stage is a separate function whose memory the next one reuses.
+    pub(super) async fn respond(&self, request: Box<http::Request<Incoming>>) -> Option<Sent> {
+        self.stream.set_endless(false);
+        let (exchange, request) = self.receive(request).await;
+        let answer = match request {
+            Ok(request) => {
+                self.stream.set_blocking(exchange.is_blocking);
+                let can_drop = exchange.is_blocking || self.api.issues_secret(&exchange.path);
+                tokio::select! {
+                    biased;
+                    answer = self.answer(request) => answer,
+                    () = self.stream.hung_up(), if can_drop => return None,
+                }
+            }
+            Err(refusal) => refusal,
+        };
+        Some(self.encode(exchange, answer).await)
+    }
+
+    async fn receive(
+        &self,
+        request: Box<http::Request<Incoming>>,
+    ) -> (Exchange, Result<Box<Request>, Response>) {
+        let Client { api, admitted, from, limits, style, .. } = *self;
+        let (head, body) = request.into_parts();
+        let params = Params::parse(head.uri.query().unwrap_or_default()).with_cache_control(&head.headers);
+        let path = head.uri.path();
+        let known = Head { from, method: &head.method, path, headers: &head.headers, params: &params };
+        let (has_body, is_blocking, credentials) =
+            (!body.is_end_stream(), is_blocking(&known), credentials(&known));
+        api.prepare(&known).await;
+        let mut under_way = None;
+        let mut large = None;
+        let admission = admit(api, admitted, &known, &mut under_way)
+            .and_then(|()| api.large_body(&known).map(|permit| large = permit));
+        let limits = Limits { body_max: large.as_ref().map_or(limits.body_max, |it| it.bytes_max), ..limits };
+        let body = match admission {
+            Ok(()) => match head.uri.query().and_then(params::find_invalid) {
+                Some(name) => Err(Response::bad(format!("the parameter {name:?} is not valid UTF-8"))),
+                None => read(body, limits).await,
+            },
+            Err(refusal) => Err(refusal),
+        };
+        let exchange = Exchange {
+            method: head.method.clone(),
+            path: path.to_owned(),
+            pretty: style.pretty || params.has("pretty"),
+            gzip: accepts_gzip(line(&head.headers, &ACCEPT_ENCODING)),
+            has_body,
+            is_blocking,
+            is_refused: body.is_err(),
+            start: Instant::now(),
+            under_way,
+            _large: large,
+        };
+        let ResponseFormat { as_text, as_metrics } =
+            ResponseFormat::of(line(&head.headers, &ACCEPT), params.get("format"));
+        let request = body.map(|body| {
+            Box::new(Request {
                 method: head.method.clone(),
-                path,
+                path: path.to_owned(),
                 argument: String::new(),
                 params,
                 body,
@@ -86,32 +133,38 @@ pub(super) async fn respond<A: Api>(
                 forwarded_for: forwarded_for(&head.headers),
                 credentials,
                 caller: Caller::default(),
-            };
-            tokio::select! {
-                biased;
-                answer = api.answer(request) => answer,
-                () = stream.hung_up(), if is_blocking || api.issues_secret(head.uri.path()) => return None,
-            }
+            })
+        });
+        (exchange, request)
+    }
+
+    /// Frees the box before the wait.
+    #[allow(clippy::boxed_local, reason = "the caller's future would keep room for an unboxed request")]
+    fn answer(&self, request: Box<Request>) -> impl Future<Output = Response> {
+        self.api.answer(*request)
+    }
+
+    async fn encode(&self, mut exchange: Exchange, mut answer: Response) -> Sent {
+        let Exchange { pretty, gzip, has_body, is_blocking, is_refused, start, .. } = exchange;
+        if let (true, Some(under_way)) = (answer.is_stream(), &mut exchange.under_way) {
+            answer = under_way.wait().err().unwrap_or(answer);
         }
-        Err(refusal) => refusal,
-    };
-    if let (true, Some(under_way)) = (answer.is_stream(), &mut under_way) {
-        answer = under_way.wait().err().unwrap_or(answer);
+        let (api, path) = (self.api, &*exchange.path);
+        let time = (!is_refused && !is_blocking).then(|| start.elapsed());
+        api.on_served(&Served { method: &exchange.method, path, status: answer.status, time });
+        self.stream.set_endless(answer.is_stream() && !api.is_finite(path));
+        // Unknown paths get no configured headers.
+        let common = if answer.is_unknown() { &[] } else { api.headers() };
+        let is_overloaded = answer.status == StatusCode::TOO_MANY_REQUESTS;
+        let is_large = is_slow_to_encode(&answer.body, pretty, gzip);
+        let (mut response, last) = bulk::run_if(is_large, || written(answer, pretty, gzip)).await;
+        response.headers_mut().extend(common.iter().cloned());
+        // The unread rest of the body is discarded, so no request can follow it.
+        if is_refused && has_body || is_overloaded && self.admitted.is_in_excess() {
+            response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+        }
+        (response.map(|payload| Outgoing::new(payload, exchange.under_way)), last)
     }
-    let time = (!is_refused && !is_blocking).then(|| start.elapsed());
-    api.on_served(&Served { method: &head.method, path: head.uri.path(), status: answer.status, time });
-    stream.set_endless(answer.is_stream() && !api.is_finite(head.uri.path()));
-    // Unknown paths get no configured headers.
-    let common = if answer.is_unknown() { &[] } else { api.headers() };
-    let is_overloaded = answer.status == StatusCode::TOO_MANY_REQUESTS;
-    let is_large = is_slow_to_encode(&answer.body, pretty, gzip);
-    let (mut response, last) = bulk::run_if(is_large, || written(answer, pretty, gzip)).await;
-    response.headers_mut().extend(common.iter().cloned());
-    // The unread rest of the body is discarded, so no request can follow it.
-    if is_refused && has_body || is_overloaded && admitted.is_in_excess() {
-        response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
-    }
-    Some((response.map(|payload| Outgoing::new(payload, under_way)), last))
 }
 
 /// Admits or refuses a request before its body is read.

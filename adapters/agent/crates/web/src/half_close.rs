@@ -38,6 +38,12 @@ struct State {
     is_writing: bool,
     /// The response goes on until the client closes the connection.
     is_endless: bool,
+    /// The current request is a blocking query.
+    is_blocking: bool,
+    /// Nothing that the server has written is left in a buffer of the stream.
+    is_flushed: bool,
+    /// The server's last read has found no input.
+    is_read_pending: bool,
 }
 
 impl ClientStream {
@@ -49,6 +55,9 @@ impl ClientStream {
             sent_ahead: 0,
             is_writing: false,
             is_endless: false,
+            is_blocking: false,
+            is_flushed: true,
+            is_read_pending: false,
         }))
     }
 
@@ -71,6 +80,27 @@ impl ClientStream {
     /// Sets whether the current response goes on until the client closes the connection.
     pub(super) fn set_endless(&self, is_endless: bool) {
         lock(&self.0).is_endless = is_endless;
+    }
+
+    pub(super) fn set_blocking(&self, is_blocking: bool) {
+        lock(&self.0).is_blocking = is_blocking;
+    }
+
+    pub(super) fn is_blocking(&self) -> bool {
+        lock(&self.0).is_blocking
+    }
+
+    pub(super) fn is_flushed(&self) -> bool {
+        lock(&self.0).is_flushed
+    }
+
+    /// Whether the server has waited for input since [`forget_pending_read`](Self::forget_pending_read).
+    pub(super) fn is_read_pending(&self) -> bool {
+        lock(&self.0).is_read_pending
+    }
+
+    pub(super) fn forget_pending_read(&self) {
+        lock(&self.0).is_read_pending = false;
     }
 
     /// Waits until the client of an endless response closes its side: there are no bytes left to probe with. It is to be
@@ -112,7 +142,9 @@ impl AsyncRead for &ClientStream {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let mut state = lock(&self.0);
         if state.read_ahead.is_empty() && !state.is_input_closed {
-            return Pin::new(&mut state.stream).poll_read(cx, buf);
+            let read = Pin::new(&mut state.stream).poll_read(cx, buf);
+            state.is_read_pending = read.is_pending();
+            return read;
         }
         let len = buf.remaining().min(state.read_ahead.len());
         buf.put_slice(&state.read_ahead[..len]);
@@ -132,7 +164,7 @@ impl AsyncWrite for &ClientStream {
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let mut state = lock(&self.0);
-        state.is_writing = true;
+        (state.is_writing, state.is_flushed) = (true, false);
         if state.sent_ahead > 0 {
             let skipped = state.sent_ahead.min(slices.iter().map(|slice| slice.len()).sum());
             state.sent_ahead -= skipped;
@@ -148,7 +180,9 @@ impl AsyncWrite for &ClientStream {
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let mut state = lock(&self.0);
         state.is_writing = false;
-        Pin::new(&mut state.stream).poll_flush(cx)
+        ready!(Pin::new(&mut state.stream).poll_flush(cx))?;
+        state.is_flushed = true;
+        Poll::Ready(Ok(()))
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -70,7 +70,7 @@ impl ParserState {
     }
 
     /// Whether all that the client has sent was read, and no request has begun.
-    fn is_between_requests(&self) -> bool {
+    pub(super) fn is_between_requests(&self) -> bool {
         let state = lock(&self.state);
         state.part == Part::Line && state.head.is_none()
     }
@@ -164,6 +164,11 @@ pub(super) struct EscapingReader<S> {
 impl<S> EscapingReader<S> {
     pub(super) const fn new(inner: S, parser: ParserState) -> Self {
         EscapingReader { inner, parser, left: (Vec::new(), 0), drain: None }
+    }
+
+    /// Returns these bytes first. The parser state does not follow them.
+    pub(super) fn after(self, prefix: &[u8]) -> Self {
+        EscapingReader { left: (prefix.to_vec(), 0), ..self }
     }
 
     fn hand_over(&mut self, buf: &mut ReadBuf<'_>) {

@@ -19,6 +19,7 @@ mod limits;
 pub mod local;
 pub mod network;
 pub mod params;
+mod parking;
 pub mod paths;
 mod progress;
 pub mod request;

@@ -6,13 +6,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use hyper::body::{Body as _, Incoming};
-use hyper::server::conn::http1;
-use hyper::service::service_fn;
-use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper::body::Incoming;
 use tidings_agent_access::ProofCache;
 use tidings_agent_runtime::log::RateLimitedLog;
-use tidings_agent_runtime::task;
+use tidings_agent_runtime::task::{self, BoxFuture};
 use tidings_agent_runtime::util::mutex::lock;
 use tidings_agent_runtime::util::socket::{Listener, Socket};
 use tokio::sync::{mpsc, watch};
@@ -22,17 +19,15 @@ use tokio::time::Instant;
 use super::access::reads;
 use super::admission::{Admission, Admitted};
 use super::endpoint::{BoundEndpoint, Endpoint};
-use super::exchange::{Style, respond};
+use super::exchange::{Client, Style};
 use super::half_close::ClientStream;
 use super::handshake::Tls;
-use super::heads::{EscapingReader, ParserState};
+use super::heads::ParserState;
 use super::limits::Limits;
+use super::parking::{CurrentRequest, Server};
 use super::request::{Api, Peer};
 use crate::tls::Certificates;
 
-/// Time after which an idle connection is closed. Clients close theirs sooner (Go's after 90 s): a request
-/// that meets the closing is lost.
-const IDLE_MAX: Duration = Duration::from_secs(120);
 /// Interval at which a socket file that was removed is created again.
 const RESTORE_INTERVAL: Duration = Duration::from_secs(2);
 /// Time for the requests on a removed address to finish. One of them may be the reload that removed it.
@@ -188,7 +183,8 @@ async fn connection<A: Api>(
     let Shared { api, limits, style, .. } = &*shared;
     let (limits, style, mut restricted) = (*limits, *style, shared.restricted.subscribe());
     let stream = match &mut tls {
-        Some(tls) => tls.accept(stream.into_stream(), limits.read_time).await,
+        // Boxed: the handshake would enlarge the task of every connection.
+        Some(tls) => Box::pin(tls.accept(stream.into_stream(), limits.read_time)).await,
         None => Some(stream.into_stream()),
     };
     let Some(stream) = stream else { return };
@@ -198,28 +194,25 @@ async fn connection<A: Api>(
     // Dropped with the connection, which signals that the agent's last response has been sent.
     let (exit_guard, has_request, parser) =
         (Mutex::new(None), AtomicBool::new(false), ParserState::new(limits.read_time));
-    let service = service_fn(|request: http::Request<Incoming>| {
+    let client = Client { api: &**api, admitted: &admitted, stream, from, limits, style };
+    let (client, exit_guard, has_request, is_reloading) = (&client, &exit_guard, &has_request, &is_reloading);
+    let handler = |request: http::Request<Incoming>| -> BoxFuture<'_, _> {
         has_request.store(true, Ordering::Relaxed);
+        stream.set_blocking(false);
         is_reloading
             .store(!reads(request.method()) && api.is_reload(request.uri().path()), Ordering::Relaxed);
-        parser.head_was_read(request.body().size_hint().exact());
-        let (api, exit_guard, admitted) = (api.clone(), &exit_guard, &admitted);
-        async move {
-            let sent = respond(&*api, admitted, stream, from, limits, style, request).await;
-            let (response, last) = sent.ok_or(io::ErrorKind::ConnectionReset)?;
+        // Boxed, because the future would keep room for several copies.
+        let request = Box::new(request);
+        Box::pin(async move {
+            let (response, last) = client.respond(request).await.ok_or(io::ErrorKind::ConnectionReset)?;
             if last.is_some() {
                 *lock(exit_guard) = last;
             }
-            Ok::<_, io::Error>(response)
-        }
-    });
-    let connection = http1::Builder::new()
-        .timer(TokioTimer::new())
-        .header_read_timeout(IDLE_MAX)
-        .half_close(true)
-        // Some clients look for `X-Consul-Index` in exactly this letter case.
-        .title_case_headers(true)
-        .serve_connection(TokioIo::new(EscapingReader::new(stream, parser.clone())), service);
+            Ok(response)
+        })
+    };
+    let current = CurrentRequest::default();
+    let mut connection = Server::new(stream, parser.clone(), &current, &handler);
     // A client may connect ahead of its first request. Once begun, the request must make progress.
     let silence = async {
         while !has_request.load(Ordering::Relaxed) {
@@ -242,7 +235,6 @@ async fn connection<A: Api>(
             _ = drain.changed() => {}
         }
     };
-    let mut connection = pin!(connection);
     let mut revoked = pin!(async {
         match &mut tls {
             Some(tls) => tls.revoked().await,
@@ -263,8 +255,7 @@ async fn connection<A: Api>(
                 is_revoked = true;
                 deadline = Some(Instant::now() + DRAIN_TIME);
             }
-            // A disconnect or a protocol error needs no further response.
-            _ = &mut connection => return,
+            () = &mut connection => return,
             () = stream.unsubscribed() => return,
             () = &mut silence => return,
             () = sleep_until(deadline) => return,
@@ -272,7 +263,7 @@ async fn connection<A: Api>(
             () = &mut must_close, if !is_closing => {}
         }
         // A request that has come in the same moment is answered.
-        connection.as_mut().graceful_shutdown();
+        connection.graceful_shutdown();
         is_closing = true;
     }
 }

@@ -131,9 +131,10 @@ impl Api for ConsulApi {
         path == "/v1/control/query"
     }
 
-    async fn answer(&self, mut request: Request) -> Response {
+    // An `async fn` would keep room for two copies of the request, for as long as a blocking query waits.
+    fn answer(&self, mut request: Request) -> impl Future<Output = Response> + Send {
         request.credentials = self.control.gate().or_default_token(request.credentials);
-        answer(self, request).await
+        async move { answer(self, &mut request).await }
     }
 }
 
@@ -177,37 +178,37 @@ pub(super) fn resolve(api: &ConsulApi, request: &mut Request) -> Result<&'static
 }
 
 /// Serves a client of this agent, or of a remote datacenter.
-pub(super) async fn answer(api: &ConsulApi, mut request: Request) -> Response {
-    let endpoint = match resolve(api, &mut request) {
+pub(super) async fn answer(api: &ConsulApi, request: &mut Request) -> Response {
+    let endpoint = match resolve(api, request) {
         Ok(endpoint) => endpoint,
         Err(response) => return response,
     };
     // Only a remote datacenter can request WAN addresses.
     if request.forwarded_by.is_none() && request.params.has(TRANSLATE) {
-        request.params = request.params.without(&[TRANSLATE]);
+        request.params = std::mem::take(&mut request.params).without(&[TRANSLATE]);
     }
     let gate = api.control.gate();
     if gate.has_api() && endpoint.need != Need::Nothing {
-        gate.load_for(request.credentials.identity, endpoint.scope_of(&request)).await;
+        gate.load_for(request.credentials.identity, endpoint.scope_of(request)).await;
         if request.method == Method::GET && matches!(request.params.waiting(), Ok(Some(_))) {
-            return Box::pin(serve_until_token_changes(api, endpoint, request)).await;
+            return serve_until_token_changes(api, endpoint, request).await;
         }
     }
-    route(api, endpoint, &mut request).await
+    route(api, endpoint, request).await
 }
 
 /// Ends a blocking query as soon as its token changes, with the response that the client may see then.
-async fn serve_until_token_changes(api: &ConsulApi, endpoint: &Endpoint, mut request: Request) -> Response {
+async fn serve_until_token_changes(api: &ConsulApi, endpoint: &Endpoint, request: &mut Request) -> Response {
     let gate = api.control.gate();
-    let caller = gate.identify_for(request.credentials, endpoint.scope_of(&request));
+    let caller = gate.identify_for(request.credentials, endpoint.scope_of(request));
     tokio::select! {
         biased;
         () = caller.changed() => {}
-        response = route(api, endpoint, &mut request) => return response,
+        response = route(api, endpoint, request) => return response,
     }
-    request.params = request.params.without(&["index", "wait", "hash"]);
+    request.params = std::mem::take(&mut request.params).without(&["index", "wait", "hash"]);
     gate.load_for(request.credentials.identity, caller.scope()).await;
-    route(api, endpoint, &mut request).await
+    route(api, endpoint, request).await
 }
 
 /// Passes a request to the agent that authorizes it.

@@ -88,7 +88,7 @@ async fn outcome(api: &ConsulApi, from: &str, fetch: Fetch) -> Outcome {
             }
         }
         (Some(Crossing::Passed), Mode::Read | Mode::Wait | Mode::Write) => {
-            let answer = dispatch::answer(api, request).await;
+            let answer = dispatch::answer(api, &mut request).await;
             Outcome::Transient(
                 download::encode(answer.with("x-tidings-time", unix_time::millis()), usize::MAX).await,
             )
@@ -114,8 +114,8 @@ fn refusal_without_rules(api: &ConsulApi, is_stored: bool, is_restricted: bool) 
 }
 
 /// The current answer, in a form that changes only with its content.
-async fn copy(api: &ConsulApi, request: Request) -> Outcome {
-    let mut answer = dispatch::answer(api, request).await;
+async fn copy(api: &ConsulApi, mut request: Request) -> Outcome {
+    let mut answer = dispatch::answer(api, &mut request).await;
     answer.headers.retain(|(name, _)| !VOLATILE.contains(&name.as_str()));
     let is_kept = matches!(answer, Response { status: StatusCode::OK | StatusCode::NOT_FOUND, .. });
     if is_kept { Outcome::Answer(write_answer(answer)) } else { Outcome::Transient(write_answer(answer)) }

@@ -139,7 +139,7 @@ impl Extension for ConsulApi {
             }
             if asks_store_host(&http) {
                 http.params = http.params.without(&["store-host"]);
-                return Ok(dispatch::answer(self, http).await);
+                return Ok(dispatch::answer(self, &mut http).await);
             }
             http.caller = self.control.gate().identify(http.credentials);
             let handler = if operator::is_for_leader(&http) {

@@ -136,10 +136,10 @@ impl Forwarder {
         request: &StoreRequest<'_>,
         progress: &mut Progress,
     ) -> Result<Response, Failure> {
+        // Both are boxed, so that a blocking query keeps no room for the other.
         let bytes = match stale::cache_key(request) {
-            // Boxed: it would enlarge the future of every request.
             Some(key) => Box::pin(self.read_and_keep(host, request, key, progress)).await?,
-            None => self.ask(host, request, request.wait, progress).await?,
+            None => Box::pin(self.ask(host, request, request.wait, progress)).await?,
         };
         let mut response = read_answer(&bytes).map_err(|error| {
             Failure::Final(StoreError::Unknown(format!(

@@ -69,7 +69,8 @@ impl<T: Clone + Send + Sync + 'static> SharedReads<T> {
         }
         let number = open.next;
         open.next += 1;
-        let reading = read(JoinWindow { reads: self.clone(), request: request.clone(), number });
+        // Boxed, because the task would keep room for two copies.
+        let reading = Box::pin(read(JoinWindow { reads: self.clone(), request: request.clone(), number }));
         let (sender, result) = watch::channel(None);
         let task = task::spawn(async move {
             let result = reading.await;
