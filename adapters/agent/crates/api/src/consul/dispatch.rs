@@ -322,24 +322,25 @@ async fn look_up(api: &ConsulApi, endpoint: &Endpoint, part: &Watch, request: &R
     }
     let key = authorize::cache_key(&request.caller, request.params.name(&request.path, &["pretty", "token"]));
     // Read the index first, so that stale data is never cached under a newer one.
-    let stamp = stamp(&api.catalog.snapshot(), part);
+    let index = stamp(&api.catalog.snapshot(), part);
     // A remote datacenter would take a change of the header for a change of the response.
     let reports_cache = request.params.has("cached") && request.forwarded_by.is_none();
     let mark =
         |answer: Response, result: &str| if reports_cache { answer.with("x-cache", result) } else { answer };
-    if let Some(answer) = api.cache.get(stamp, &key) {
+    if let Some(answer) = api.cache.get(index, &key) {
         return mark(answer, "HIT");
     }
     let queue = queue();
     let build = async {
         // Another client may have cached the response while this one waited for its turn.
         if queue.is_some()
-            && let Some(answer) = api.cache.get(stamp, &key)
+            && let Some(answer) = api.cache.get(index, &key)
         {
             return mark(answer, "HIT");
         }
         let answer = audit::mark_filtered(&request.caller, (endpoint.handler)(api, request).await);
-        api.cache.put(stamp, key, &answer);
+        let catalog = api.catalog.snapshot();
+        api.cache.put(part, index, key, &answer, |part| stamp(&catalog, part));
         mark(answer, "MISS")
     };
     bulk::poll_in(queue, build).await

@@ -1,7 +1,8 @@
 //! A cache of encoded health entries: an instance with its node and checks.
 //!
 //! When one instance changes, or a request differs slightly from the last, the response is assembled from cached
-//! entries: copying one costs a fraction of encoding it.
+//! entries: copying one costs a fraction of encoding it. The entries of removed instances are dropped each time a shard
+//! has doubled.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher as _, Hasher as _};
@@ -13,7 +14,7 @@ use foldhash::fast::RandomState;
 use tidings_agent_catalog::json::{self, Entry as _};
 use tidings_agent_runtime::util::mutex::lock;
 use tidings_agent_web::response::WRITABLE;
-use tidings_core::registry::catalog::Instance;
+use tidings_core::registry::catalog::{Catalog, Instance};
 use tidings_core::registry::service::Text;
 
 /// Bytes of all entries.
@@ -22,6 +23,8 @@ const BYTES_MAX: usize = 8 << 20;
 const SHARDS: usize = 32;
 /// A longer list does not fit, and would only evict the entries of other services.
 const INSTANCES_MAX: usize = 4096;
+/// The entries of removed instances stay while a shard has fewer bytes.
+const SWEEP_MIN: usize = 8 << 10;
 
 #[derive(Default)]
 pub(crate) struct EntryCache {
@@ -34,6 +37,19 @@ struct CachedEntries {
     /// By the hash of node and ID.
     entries: HashMap<u64, Part, RandomState>,
     bytes: usize,
+    /// The bytes that the last sweep has kept.
+    kept: usize,
+}
+
+impl CachedEntries {
+    fn sweep_if_due(&mut self, catalog: &Catalog) {
+        if self.bytes >= SWEEP_MIN.max(2 * self.kept) {
+            self.entries
+                .retain(|_, it| catalog.node(&it.node).is_some_and(|node| node.service(&it.id).is_some()));
+            self.bytes = self.entries.values().map(|it| it.json.len()).sum();
+            self.kept = self.bytes;
+        }
+    }
 }
 
 struct Part {
@@ -48,6 +64,7 @@ impl EntryCache {
     /// `translates`: they have their WAN addresses, and are not cached.
     pub(crate) fn health(
         &self,
+        catalog: &Catalog,
         instances: &[Instance<'_>],
         datacenter: &str,
         with_times: bool,
@@ -66,7 +83,7 @@ impl EntryCache {
                 }
                 serde_json::to_writer(&mut out, &entry).expect(WRITABLE);
             } else {
-                self.write(&mut out, instance, datacenter);
+                self.write(&mut out, catalog, instance, datacenter);
             }
             if with_times {
                 // Replace the entry's closing brace, so that both forms share the cached entries.
@@ -79,7 +96,7 @@ impl EntryCache {
         out.into()
     }
 
-    fn write(&self, out: &mut Vec<u8>, instance: &Instance<'_>, datacenter: &str) {
+    fn write(&self, out: &mut Vec<u8>, catalog: &Catalog, instance: &Instance<'_>, datacenter: &str) {
         let (node, id) = (instance.node.name(), instance.shown.id());
         let (key, version) = (self.hashes.hash_one((&**node, &**id)), self.version(instance));
         let is_it = |part: &&Part| part.version == version && part.node == *node && part.id == *id;
@@ -92,6 +109,7 @@ impl EntryCache {
         serde_json::to_writer(&mut *out, &json::health(instance, datacenter)).expect(WRITABLE);
         let json = Bytes::copy_from_slice(&out[begin..]);
         let mut cached = lock(shard);
+        cached.sweep_if_due(catalog);
         if cached.bytes + json.len() > BYTES_MAX / SHARDS {
             // Entries in demand are soon cached again.
             *cached = CachedEntries::default();

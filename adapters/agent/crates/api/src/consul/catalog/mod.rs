@@ -240,7 +240,13 @@ pub(super) async fn health_service(api: &ConsulApi, request: &Request) -> Result
         if filter.has_filter() {
             found.retain(|it| filter.passes(&json::health(it, datacenter)));
         }
-        let list = api.entry_cache.health(&found, datacenter, params.has("registered-at"), filter.translates);
+        let list = api.entry_cache.health(
+            catalog,
+            &found,
+            datacenter,
+            params.has("registered-at"),
+            filter.translates,
+        );
         (catalog.service_index(name), list)
     })
 }
