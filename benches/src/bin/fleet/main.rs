@@ -10,7 +10,7 @@
 //! loopback interface, so it includes the clients' requests. After each phase, every agent must list exactly the
 //! registered instances.
 
-mod cluster;
+mod client;
 mod watchers;
 
 use std::ops::Range;
@@ -18,12 +18,13 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
+use tidings_benches::cluster::{Cluster, Product, SERVERS, take_flag};
 use tidings_benches::fleet::{self, Failure, Options};
 use tidings_benches::results::{record, record_time};
 use tidings_benches::usage;
 use tokio::time::sleep;
 
-use crate::cluster::{Cluster, Product, SERVERS};
+use crate::client::Client;
 use crate::watchers::Watchers;
 
 /// Each phase includes this much time after its last change, for repairs and deferred work.
@@ -32,8 +33,7 @@ const SETTLE: Duration = Duration::from_secs(3);
 fn main() -> ExitCode {
     fleet::raise_open_files();
     let mut words: Vec<String> = std::env::args().skip(1).collect();
-    let flag = words.iter().position(|word| word == "--consul").filter(|at| at + 1 < words.len());
-    let consul = flag.and_then(|at| words.drain(at..at + 2).next_back()).map(PathBuf::from);
+    let consul = take_flag(&mut words, "--consul").map(PathBuf::from);
     fleet::measure_with(words, Duration::from_secs(3600), &[50, 5_000, 20, 20], async |options| {
         if !(SERVERS..=fleet::AGENTS_MAX).contains(&options.numbers[0]) || options.numbers.contains(&0) {
             return Err(format!("use {SERVERS} to {} agents, and no number below 1", fleet::AGENTS_MAX));
@@ -55,7 +55,8 @@ async fn run(product: Product<'_>, options: &Options) -> Result<(), Failure> {
     let meter = Meter::read(&cluster)?;
     sleep(Duration::from_secs(seconds as u64)).await;
     let (idle, span) = meter.used(&cluster)?;
-    let mut bench = Bench { system: product.to_string(), cluster, idle: idle.per(span), live: 0..0 };
+    let client = Client::new(agents);
+    let mut bench = Bench { system: product.to_string(), cluster, client, idle: idle.per(span), live: 0..0 };
     bench.print("idle, per second", bench.idle, "")?;
 
     let one_host = agents - 1..agents;
@@ -68,6 +69,7 @@ async fn run(product: Product<'_>, options: &Options) -> Result<(), Failure> {
 struct Bench {
     system: String,
     cluster: Cluster,
+    client: Client,
     /// Per second.
     idle: Cost,
     /// The numbers of the registered instances.
@@ -84,17 +86,17 @@ impl Bench {
         watching: Range<usize>,
     ) -> Result<(), Failure> {
         let watchers = Watchers::start(watching).await?;
-        self.cluster.connect().await?;
+        self.client.connect().await?;
         let meter = Meter::read(&self.cluster)?;
         for step in 0..count {
             if let Some(period) = period {
                 tokio::time::sleep_until((meter.at + period * step as u32).into()).await;
             }
-            watchers.expect(self.live.end, self.cluster.host_of(self.live.end));
-            self.cluster.register(self.live.end).await?;
+            watchers.expect(self.live.end, self.client.host_of(self.live.end));
+            self.client.register(self.live.end).await?;
             self.live.end += 1;
             if period.is_some() {
-                self.cluster.deregister(self.live.start).await?;
+                self.client.deregister(self.live.start).await?;
                 self.live.start += 1;
             }
         }
@@ -109,7 +111,7 @@ impl Bench {
         if let Some(delay) = delays.median() {
             record_time(&self.system, &format!("{name}: delay"), delay);
         }
-        self.cluster.verify(&self.live).await
+        self.client.verify(&self.live).await
     }
 
     fn print(&self, name: &str, cost: Cost, more: &str) -> Result<(), Failure> {

@@ -5,10 +5,11 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use tidings_benches::cluster::{call, connect};
 use tidings_benches::fleet::Failure;
 use tokio::task::JoinSet;
 
-use crate::cluster::{SERVICES, call, connect};
+use crate::client::SERVICES;
 
 const SERVICES_PER_HOST: usize = 10;
 /// A change that takes longer fails the benchmark.

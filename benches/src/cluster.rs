@@ -1,23 +1,31 @@
-//! The agents of either product, and the client that changes their catalog.
+//! Three servers and any number of clients, of Tidings or Consul. Each has a data directory, and serves HTTP and DNS.
 
 use std::fmt;
-use std::ops::Range;
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use tidings_benches::fleet::{Directory, Failure, Options, Process, address};
-use tidings_benches::usage::Usage;
-use tidings_benches::web::{Answered, Connection};
+use crate::fleet::{Directory, Failure, Options, Process, address};
+use crate::usage::Usage;
+use crate::web::{Answered, Connection};
 
-pub(crate) const SERVERS: usize = 3;
-pub(crate) const SERVICES: usize = 100;
+/// The first hosts are servers.
+pub const SERVERS: usize = 3;
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 
-#[derive(Clone, Copy)]
-pub(crate) enum Product<'a> {
+/// What the hosts run.
+#[derive(Clone, Copy, Debug)]
+pub enum Product<'a> {
+    /// The agents and flags from the command line.
     Tidings(&'a Options),
+    /// This program.
     Consul(&'a Path),
+}
+
+/// Removes `flag` and its value from the arguments, and returns the value.
+pub fn take_flag(words: &mut Vec<String>, flag: &str) -> Option<String> {
+    let at = words.iter().position(|word| word == flag).filter(|at| at + 1 < words.len())?;
+    words.drain(at..at + 2).next_back()
 }
 
 impl fmt::Display for Product<'_> {
@@ -52,18 +60,22 @@ impl Product<'_> {
     }
 }
 
-pub(crate) struct Cluster {
+/// Running agents, which are killed when it is dropped.
+#[derive(Debug)]
+pub struct Cluster {
     processes: Vec<Process>,
-    connections: Vec<Connection>,
-    _dir: Directory,
+    dir: Directory,
 }
 
 impl Cluster {
     /// Returns when every agent reaches the store and lists all hosts.
-    pub(crate) async fn start(product: Product<'_>, agents: usize) -> Result<Cluster, Failure> {
-        let (dir, mut processes) = (Directory::new("fleet")?, Vec::new());
+    ///
+    /// # Errors
+    /// An agent does not start or join.
+    pub async fn start(product: Product<'_>, agents: usize) -> Result<Cluster, Failure> {
+        let mut cluster = Cluster { processes: Vec::new(), dir: Directory::new("fleet")? };
         for host in 0..agents {
-            processes.push(Process::spawn(&mut product.command(host, dir.path()))?);
+            cluster.add(product)?;
             wait_for(host, "/v1/agent/self", |status, _| status == 200).await?;
         }
         for host in 0..agents {
@@ -73,60 +85,29 @@ impl Cluster {
             })
             .await?;
         }
-        Ok(Cluster { processes, connections: Vec::new(), _dir: dir })
+        Ok(cluster)
     }
 
-    /// Opens new connections, because agents close idle ones.
-    pub(crate) async fn connect(&mut self) -> Result<(), Failure> {
-        self.connections.clear();
-        for host in 0..self.processes.len() {
-            self.connections.push(connect(host).await?);
-        }
+    /// Starts the next host, and does not wait for it.
+    ///
+    /// # Errors
+    /// It cannot be started.
+    pub fn add(&mut self, product: Product<'_>) -> Result<(), Failure> {
+        self.processes.push(Process::spawn(&mut product.command(self.processes.len(), self.dir.path()))?);
         Ok(())
     }
 
-    /// Spreads each service over the hosts. The prime keeps an instance and its replacement apart.
-    pub(crate) fn host_of(&self, instance: usize) -> usize {
-        (instance + instance / 97) % self.processes.len()
-    }
-
-    pub(crate) async fn register(&mut self, instance: usize) -> Result<(), Failure> {
-        let (host, service) = (self.host_of(instance), instance % SERVICES);
-        let body = format!(
-            r#"{{"ID":"instance-{instance}","Name":"service-{service}","Port":8080,"Tags":["http","v1"],
-            "Check":{{"TTL":"1h","Status":"passing"}}}}"#
-        );
-        call(&mut self.connections[host], "PUT", "/v1/agent/service/register", &body).await.map(drop)
-    }
-
-    pub(crate) async fn deregister(&mut self, instance: usize) -> Result<(), Failure> {
-        let (host, path) =
-            (self.host_of(instance), format!("/v1/agent/service/deregister/instance-{instance}"));
-        call(&mut self.connections[host], "PUT", &path, "").await.map(drop)
-    }
-
-    /// Fails unless every agent lists exactly these instances as passing.
-    pub(crate) async fn verify(&self, instances: &Range<usize>) -> Result<(), Failure> {
-        for host in 0..self.processes.len() {
-            let mut connection = connect(host).await?;
-            call(&mut connection, "GET", "/v1/health/state/passing", "").await?;
-            let body = connection.body();
-            let ids = body.split("\"service:instance-").skip(1);
-            let mut listed: Vec<usize> =
-                ids.filter_map(|rest| rest.split_once('"')?.0.parse().ok()).collect();
-            listed.sort_unstable();
-            if !listed.iter().copied().eq(instances.clone()) {
-                return Err(format!(
-                    "host {host} lists {} instances, which are not {instances:?}",
-                    listed.len()
-                ));
-            }
-        }
-        Ok(())
+    /// The agents, by host.
+    #[must_use]
+    pub fn processes(&self) -> &[Process] {
+        &self.processes
     }
 
     /// The sum over all agents.
-    pub(crate) fn usage(&self) -> Result<Usage, Failure> {
+    ///
+    /// # Errors
+    /// An agent has exited.
+    pub fn usage(&self) -> Result<Usage, Failure> {
         self.processes.iter().try_fold(Usage::default(), |sum, process| {
             let Usage { cpu, resident, anonymous } = process.usage()?;
             Ok(Usage {
@@ -138,13 +119,21 @@ impl Cluster {
     }
 }
 
-pub(crate) async fn connect(host: usize) -> Result<Connection, Failure> {
+/// Connects to the HTTP API of a host.
+///
+/// # Errors
+/// The host does not listen.
+pub async fn connect(host: usize) -> Result<Connection, Failure> {
     Connection::open(address(host, 8500), 0)
         .await
         .map_err(|error| format!("cannot connect to host {host}: {error}"))
 }
 
-pub(crate) async fn call(
+/// Sends a request, and waits for the response.
+///
+/// # Errors
+/// The request fails, or its status is not 200.
+pub async fn call(
     connection: &mut Connection,
     method: &str,
     path: &str,
@@ -157,7 +146,11 @@ pub(crate) async fn call(
     }
 }
 
-async fn wait_for(host: usize, path: &str, is_ready: impl Fn(u16, &str) -> bool) -> Result<(), Failure> {
+/// Repeats a GET request until `is_ready` accepts the status and body of its response.
+///
+/// # Errors
+/// That has not happened within two minutes.
+pub async fn wait_for(host: usize, path: &str, is_ready: impl Fn(u16, &str) -> bool) -> Result<(), Failure> {
     let deadline = Instant::now() + START_TIMEOUT;
     while Instant::now() < deadline {
         if let Ok(mut connection) = connect(host).await
