@@ -6,7 +6,6 @@ mod example;
 
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::net::{TcpListener, UdpSocket};
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -15,7 +14,6 @@ use futures_util::future::{BoxFuture, FutureExt as _, join_all};
 use tempfile::TempDir;
 use tidings_sim::{Purpose, SeededRng, each_seed_parallel};
 use tidings_test_support::loopback::own_addr;
-use tidings_test_support::wait::poll;
 use tokio::sync::{mpsc, oneshot};
 use turmoil::Sim;
 
@@ -239,15 +237,6 @@ fn real_processes_share_a_limit_across_restarts() {
     let mut c = start(2, 1);
     c.until("limit", "1 per minute");
     drop((b, c));
-    // Under Wine, a killed process keeps its sockets for a moment after it has exited.
-    for address in &addresses {
-        poll(|| {
-            UdpSocket::bind(address)
-                .and(TcpListener::bind(address))
-                .map(drop)
-                .map_err(|error| error.to_string())
-        });
-    }
 
     // The seed is gone, and both were killed.
     for member in &mut [start(1, 0), start(2, 0)] {
