@@ -72,7 +72,7 @@ impl Tombstones {
                 (owner, 0)
             }
         };
-        self.log.push(tombstone, owner, gap);
+        self.log.push(tombstone, &owner, gap);
         self.index.insert_unique(spread(position), id, hasher(&self.log, self.seed));
     }
 
@@ -144,7 +144,7 @@ impl Tombstones {
 
     /// Frees vacant slots, in amortized constant time for each.
     fn reclaim(&mut self) {
-        while self.log.is_vacant(self.log.first()) {
+        while self.log.slot(self.log.first()).is_some_and(|slot| slot.kind.is_none()) {
             self.pop_slot();
         }
         if self.log.len() == 0 || self.log.len() - self.len() >= VACANT_MIN + self.len() / 4 {

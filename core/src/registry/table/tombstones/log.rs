@@ -51,45 +51,87 @@ pub(super) struct Owner {
     pub(super) generation: u64,
 }
 
-#[derive(Clone, Debug)]
-pub(super) struct Slot {
-    pub(super) owner: Arc<Owner>,
+/// What a slot keeps when it is vacated.
+pub(super) struct Slot<'a> {
+    pub(super) owner: &'a Owner,
     pub(super) until: Time,
     /// The distance to the owner's previous slot, or 0 if there is none.
     pub(super) gap: u32,
-    /// Where the slot's values start in [`Block::values`].
-    start: u32,
+    /// `None` if the slot is vacant.
+    pub(super) kind: Option<Kind>,
 }
 
 #[derive(Clone, Debug, Default)]
 struct Block {
-    slots: Vec<Slot>,
-    /// For each slot, in MessagePack: kind, the offset of the ID's template, the ID's digits, node (nil for the owner),
-    /// generation and version. A template precedes the first slot that uses it.
+    /// The offset of each slot in `values`.
+    slots: Vec<u32>,
+    /// For each slot, in MessagePack: kind, index of the owner, gap, nanoseconds after `until`, index of the ID's template,
+    /// the ID's digits, node (nil for the owner), generation and version. The templates lie between the slots.
     values: Vec<u8>,
-    /// The offsets of the templates, until the block is full.
-    templates: Vec<usize>,
+    /// The offset of each template in `values`.
+    templates: Vec<u32>,
+    owners: Vec<Arc<Owner>>,
+    /// When the first slot expires.
+    until: u64,
 }
 
 impl Block {
-    fn template(&self, offset: usize) -> Option<&[u8]> {
-        Reader::new(&self.values[offset..]).bytes().ok()
+    fn template(&self, index: usize) -> Option<&[u8]> {
+        Reader::new(&self.values[self.templates[index] as usize..]).bytes().ok()
     }
 
-    /// Returns its offset.
+    /// Returns its index.
     fn add_template(&mut self, template: &[u8]) -> usize {
-        let known = self
-            .templates
-            .iter()
-            .rev()
-            .take(TEMPLATES_SEARCHED)
-            .find(|it| self.template(**it) == Some(template));
-        known.copied().unwrap_or_else(|| {
-            let offset = self.values.len();
-            self.templates.push(offset);
+        let mut recent = (0..self.templates.len()).rev().take(TEMPLATES_SEARCHED);
+        recent.find(|index| self.template(*index) == Some(template)).unwrap_or_else(|| {
+            self.templates.push(self.values.len() as u32);
             Writer::new(&mut self.values, Dialect::Gossip).bytes(template);
-            offset
+            self.templates.len() - 1
         })
+    }
+
+    /// Returns its index.
+    fn add_owner(&mut self, owner: &Arc<Owner>) -> usize {
+        self.owners.iter().rposition(|it| Arc::ptr_eq(it, owner)).unwrap_or_else(|| {
+            self.owners.push(Arc::clone(owner));
+            self.owners.len() - 1
+        })
+    }
+
+    /// Also returns a reader for the rest of the slot.
+    fn slot(&self, at: usize) -> Option<(Slot<'_>, Reader<'_>)> {
+        let mut r = Reader::new(&self.values[self.slots[at] as usize..]);
+        let (kind, owner) = (Kind::from_u8(r.u8().ok()?), &self.owners[r.u64().ok()? as usize]);
+        let (gap, until) = (r.u64().ok()? as u32, Time::from_nanos(self.until.wrapping_add(r.u64().ok()?)));
+        Some((Slot { owner, until, gap, kind }, r))
+    }
+
+    fn tombstone(&self, at: usize) -> Option<Tombstone<'_>> {
+        let (Slot { owner, until, kind, .. }, mut r) = self.slot(at)?;
+        let (kind, id) = (kind?, packed_id::unpack(self.template(r.u64().ok()? as usize)?, r.bytes().ok()?)?);
+        let node = if r.take_nil() { &owner.name } else { r.str().ok()? };
+        let stamp =
+            Stamp { generation: owner.generation.wrapping_add(r.u64().ok()?), version: r.u64().ok()? };
+        Some(Tombstone { owner: &owner.name, node, kind, id: id.into(), stamp, until })
+    }
+
+    fn push(&mut self, tombstone: &Tombstone<'_>, owner: &Arc<Owner>, gap: u32) {
+        let (key, Tombstone { stamp, until, .. }) = (tombstone.key(), tombstone);
+        let PackedId { template, digits } = packed_id::pack(key.id);
+        let (template_index, owner_index) = (self.add_template(&template), self.add_owner(owner));
+        if self.slots.is_empty() {
+            self.until = until.as_nanos();
+        }
+        self.slots.push(self.values.len() as u32);
+        let mut w = Writer::new(&mut self.values, Dialect::Gossip);
+        w.uint(key.kind as u64).uint(owner_index as u64).uint(gap.into());
+        w.uint(until.as_nanos().wrapping_sub(self.until)).uint(template_index as u64).bytes(&digits);
+        let w = if key.node == key.owner { w.nil() } else { w.str(key.node) };
+        w.uint(stamp.generation.wrapping_sub(owner.generation)).uint(stamp.version);
+        if self.slots.len() == BLOCK_LEN {
+            // A copy has no spare capacity, which `shrink_to_fit` may leave allocated.
+            *self = self.clone();
+        }
     }
 }
 
@@ -133,22 +175,15 @@ impl Log {
         (offset < self.len).then_some((at / BLOCK_LEN, at % BLOCK_LEN))
     }
 
-    pub(super) fn slot(&self, id: SlotId) -> Option<&Slot> {
-        self.locate(id).map(|(block, at)| &self.blocks[block].slots[at])
+    pub(super) fn slot(&self, id: SlotId) -> Option<Slot<'_>> {
+        let (block, at) = self.locate(id)?;
+        Some(self.blocks[block].slot(at)?.0)
     }
 
     /// `None` if the slot is vacant, or is no longer in the log.
     pub(super) fn get(&self, id: SlotId) -> Option<Tombstone<'_>> {
         let (block, at) = self.locate(id)?;
-        let block = &self.blocks[block];
-        let Slot { owner, until, start, .. } = &block.slots[at];
-        let mut r = Reader::new(&block.values[*start as usize..]);
-        let kind = Kind::from_u8(r.u8().ok()?)?;
-        let id = packed_id::unpack(block.template(r.u64().ok()? as usize)?, r.bytes().ok()?)?;
-        let node = if r.take_nil() { &owner.name } else { r.str().ok()? };
-        let generation = owner.generation.wrapping_add(r.u64().ok()?);
-        let stamp = Stamp { generation, version: r.u64().ok()? };
-        Some(Tombstone { owner: &owner.name, node, kind, id: id.into(), stamp, until: *until })
+        self.blocks[block].tombstone(at)
     }
 
     /// The tombstone in a slot, as it is sent to other members.
@@ -166,36 +201,20 @@ impl Log {
         (0..self.len).map(|offset| self.first.wrapping_add(offset)).filter_map(|id| Some((id, self.get(id)?)))
     }
 
-    pub(super) fn push(&mut self, tombstone: &Tombstone<'_>, owner: Arc<Owner>, gap: u32) {
+    pub(super) fn push(&mut self, tombstone: &Tombstone<'_>, owner: &Arc<Owner>, gap: u32) {
         if self.blocks.back().is_none_or(|block| block.slots.len() == BLOCK_LEN) {
             self.blocks.push_back(Arc::default());
         }
-        let Some(block) = self.blocks.back_mut().map(Arc::make_mut) else { return };
-        let (key, Tombstone { stamp, until, .. }) = (tombstone.key(), tombstone);
-        let PackedId { template, digits } = packed_id::pack(key.id);
-        let (template, generation) =
-            (block.add_template(&template), stamp.generation.wrapping_sub(owner.generation));
-        block.slots.push(Slot { owner, until: *until, gap, start: block.values.len() as u32 });
-        let mut w = Writer::new(&mut block.values, Dialect::Gossip);
-        w.uint(key.kind as u64).uint(template as u64).bytes(&digits);
-        let w = if key.node == key.owner { w.nil() } else { w.str(key.node) };
-        w.uint(generation).uint(stamp.version);
-        if block.slots.len() == BLOCK_LEN {
-            // `shrink_to_fit` may leave the spare capacity allocated.
-            (block.values, block.templates) = (block.values.to_vec(), Vec::new());
+        if let Some(block) = self.blocks.back_mut() {
+            Arc::make_mut(block).push(tombstone, owner, gap);
+            self.len += 1;
         }
-        self.len += 1;
-    }
-
-    pub(super) fn is_vacant(&self, id: SlotId) -> bool {
-        let is_vacant = |block: &Block, at: usize| block.values[block.slots[at].start as usize] == VACANT;
-        self.locate(id).is_some_and(|(block, at)| is_vacant(&self.blocks[block], at))
     }
 
     pub(super) fn vacate(&mut self, id: SlotId) {
         if let Some((block, at)) = self.locate(id) {
             let block = Arc::make_mut(&mut self.blocks[block]);
-            block.values[block.slots[at].start as usize] = VACANT;
+            block.values[block.slots[at] as usize] = VACANT;
         }
     }
 
