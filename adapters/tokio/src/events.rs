@@ -133,6 +133,8 @@ impl Events {
 #[derive(Debug)]
 pub(crate) struct Publisher {
     lanes: [broadcast::Sender<Numbered>; 2],
+    /// The first lane without decisions, if the node reports any. Each probe makes some, which would wake every subscriber.
+    untraced: Option<broadcast::Sender<Numbered>>,
     sent: u64,
     warnings: Arc<Mutex<Warnings>>,
 }
@@ -149,11 +151,16 @@ impl Publisher {
     pub(crate) fn new(capacity: usize, has_properties: bool) -> (Self, Events) {
         let lanes = [capacity, if has_properties { capacity } else { 1 }].map(broadcast::Sender::new);
         let events = Events::new(lanes.each_ref().map(broadcast::Sender::subscribe));
-        (Publisher { lanes, sent: 0, warnings: Arc::default() }, events)
+        (Publisher { lanes, untraced: None, sent: 0, warnings: Arc::default() }, events)
+    }
+
+    /// Prepares for subscribers that do not want the node's decisions.
+    pub(crate) fn expect_decisions(&mut self, capacity: usize) {
+        self.untraced = Some(broadcast::Sender::new(capacity));
     }
 
     pub(crate) fn has_subscribers(&self) -> bool {
-        self.lanes[0].receiver_count() > 0
+        self.untraced.iter().chain(&self.lanes[..1]).any(|lane| lane.receiver_count() > 0)
     }
 
     pub(crate) fn send(&mut self, notice: Notice) {
@@ -161,6 +168,12 @@ impl Publisher {
             matches!(&notice, Notice::Event(event) if matches!(**event, Event::Property { .. }));
         self.sent += 1;
         // There may be no subscriber.
+        if let Some(untraced) = &self.untraced
+            && !is_property
+            && !matches!(notice, Notice::Decision(_))
+        {
+            let _ = untraced.send((self.sent, notice.clone()));
+        }
         let _ = self.lanes[usize::from(is_property)].send((self.sent, notice));
     }
 
@@ -184,18 +197,33 @@ impl Publisher {
     }
 
     pub(crate) fn downgrade(&self) -> WeakPublisher {
-        WeakPublisher(self.lanes.each_ref().map(broadcast::Sender::downgrade), self.warnings.clone())
+        let [all, properties] = self.lanes.each_ref().map(broadcast::Sender::downgrade);
+        let untraced = self.untraced.as_ref().map_or_else(|| all.clone(), broadcast::Sender::downgrade);
+        WeakPublisher { all, untraced, properties, warnings: self.warnings.clone() }
     }
 }
 
 /// Creates subscriptions without keeping them open after the node has stopped.
 #[derive(Clone, Debug)]
-pub(crate) struct WeakPublisher([broadcast::WeakSender<Numbered>; 2], Arc<Mutex<Warnings>>);
+pub(crate) struct WeakPublisher {
+    all: broadcast::WeakSender<Numbered>,
+    untraced: broadcast::WeakSender<Numbered>,
+    properties: broadcast::WeakSender<Numbered>,
+    warnings: Arc<Mutex<Warnings>>,
+}
 
 impl WeakPublisher {
     pub(crate) fn subscribe(&self) -> Events {
-        let warnings = lock(&self.1);
-        let lanes = self.0.each_ref().map(broadcast::WeakSender::upgrade);
+        self.subscribe_to(&self.all)
+    }
+
+    pub(crate) fn subscribe_without_decisions(&self) -> Events {
+        self.subscribe_to(&self.untraced)
+    }
+
+    fn subscribe_to(&self, lane: &broadcast::WeakSender<Numbered>) -> Events {
+        let warnings = lock(&self.warnings);
+        let lanes = [lane, &self.properties].map(broadcast::WeakSender::upgrade);
         let earlier = warnings
             .repairs
             .iter()
@@ -362,6 +390,30 @@ mod tests {
         for n in 0..10 {
             sender.send(ack(n));
             assert_eq!(stream.next().await, Some(QueryItem::Ack { from: format!("node-{n}").into() }));
+        }
+    }
+
+    #[tokio::test]
+    async fn a_subscription_without_decisions_gets_everything_else() {
+        async fn notices(mut events: Events) -> Vec<String> {
+            let mut all = Vec::new();
+            while let Some(notice) = events.next().await {
+                all.push(format!("{notice:?}"));
+            }
+            all
+        }
+        for trace in [false, true] {
+            let mut config = tidings_core::Config::local("a", "127.0.0.1:0".parse().unwrap());
+            (config.trace, config.registry.enabled) = (trace, true);
+            let node = crate::spawn(config, crate::Options::default()).unwrap();
+            let (all, others) = (node.subscribe(), node.subscribe_without_decisions());
+            node.set_property("key", "value").await.unwrap();
+            node.leave_and_shutdown().await.unwrap();
+            let (decisions, expected): (Vec<_>, Vec<_>) =
+                notices(all).await.into_iter().partition(|it| it.starts_with("Decision"));
+            assert_eq!(!decisions.is_empty(), trace);
+            assert!(expected.iter().any(|it| it.contains("Property")), "{expected:?}");
+            assert_eq!(notices(others).await, expected);
         }
     }
 

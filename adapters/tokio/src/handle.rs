@@ -402,6 +402,13 @@ impl Handle {
         self.events.subscribe()
     }
 
+    /// Like [`subscribe`](Self::subscribe), without [`Notice::Decision`](crate::Notice::Decision).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn subscribe_without_decisions(&self) -> Events {
+        self.events.subscribe_without_decisions()
+    }
+
     /// Stops the node without leaving the cluster, and waits until its sockets and its actor's storage are closed. You
     /// can call this on a node that has already stopped.
     ///

@@ -169,8 +169,11 @@ fn create<R: Runtime>(
         let _ = saved.send(Ok(()));
     }
     let (ended, ender) = EndWatcher::new();
-    let (events, subscription) =
-        Publisher::new(options.events_max.clamp(1, 1 << 20), config.registry.enabled);
+    let events_max = options.events_max.clamp(1, 1 << 20);
+    let (mut events, subscription) = Publisher::new(events_max, config.registry.enabled);
+    if config.trace {
+        events.expect_decisions(events_max);
+    }
     let run = (seed, &config.name, config.registry.generation);
     let shared = Arc::new(Shared {
         views: ArcSwap::from_pointee((Arc::new(node.view()), Arc::new(node.registry()))),

@@ -362,7 +362,7 @@ impl StoreService {
     pub async fn host_property(&self, key: &str, is_wanted: impl Fn(&String) -> bool) -> Option<String> {
         let node = self.agent.catalog.node();
         // A property that changes causes an event, which the far more frequent catalog changes do not.
-        let (mut events, mut locations) = (node.subscribe(), self.tracker.changes());
+        let (mut events, mut locations) = (node.subscribe_without_decisions(), self.tracker.changes());
         loop {
             if let StoreState::At { host } = self.tracker.state()
                 && let Some(value) = node.property(&host, key).filter(&is_wanted)

@@ -426,7 +426,7 @@ impl Rest {
     /// Outside a tokio runtime.
     pub fn start(listener: TcpListener, blued: Blued, limits: Limits) -> io::Result<Rest> {
         let addr = listener.local_addr()?;
-        let events = blued.0.control.node().subscribe();
+        let events = blued.0.control.node().subscribe_without_decisions();
         let tasks = [task::spawn(blued.clone().listen(events)), task::spawn(blued.clone().sweep())];
         let acceptor = accept(Listener::Tcp(listener), &blued, limits).into();
         Ok(Rest { blued, addr, limits, tasks, acceptor })

@@ -138,7 +138,7 @@ impl EventLog {
 
     /// Records events until the node stops.
     pub(super) async fn follow(self, directory: LiveCatalog) {
-        let mut events = directory.node().subscribe();
+        let mut events = directory.node().subscribe_without_decisions();
         while let Some(notice) = events.next().await {
             let Notice::Event(event) = notice else { continue };
             let Event::User(event) = &*event else { continue };

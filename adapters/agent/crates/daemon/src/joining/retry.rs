@@ -15,7 +15,7 @@ use tidings_tokio::Notice;
 /// The retries are exhausted without any successful join.
 pub(crate) async fn join(control: Control, config: &AgentConfig, addresses: &[String]) -> Result<(), ()> {
     let node = control.node();
-    let mut events = node.subscribe();
+    let mut events = node.subscribe_without_decisions();
     let mut search = Search::new(control.log(), config, addresses);
     search.log_start();
     let mut seeds = Seeds::new(addresses.to_vec(), config.retry_interval);

@@ -100,7 +100,7 @@ impl StoreTracker {
         file: Option<PathBuf>,
         log: Log,
     ) -> impl Future<Output = ()> + use<> {
-        let (events, node) = (catalog.node().subscribe(), catalog.node().clone());
+        let (events, node) = (catalog.node().subscribe_without_decisions(), catalog.node().clone());
         let is_shared = single.is_some() || matches!(dev, Some(DevStore::Shared { .. }));
         let is_private = !is_shared && backend.as_ref().is_some_and(|it| it.advert().is_none());
         let backend = backend.as_ref().map(Arc::downgrade);
