@@ -31,6 +31,8 @@ const KINDS: [(&str, usize); 5] =
     [("join", 1024), ("member", 2048), ("check", 2048), ("event", 512), ("query", 256)];
 /// Changes retained. A client that is further behind reads everything again.
 const CHANGES_MAX: usize = 4096;
+/// Changes are listed for this long after a read, which is longer than a blocking query waits. Most agents are never read.
+const FOLLOWED_FOR: Duration = Duration::from_secs(15 * 60);
 /// Bytes of text in each queue.
 const BYTES_MAX: usize = 256 << 10;
 
@@ -97,6 +99,8 @@ struct Inner {
 struct Queues {
     entries: [BoundedQueue<Entry>; KINDS.len()],
     changes: BoundedQueue<Change>,
+    /// When the last reader is taken to be gone.
+    followed_until: u64,
 }
 
 impl History {
@@ -106,6 +110,7 @@ impl History {
         let queues = Queues {
             entries: KINDS.map(|(_, entries_max)| BoundedQueue::new(start, entries_max, BYTES_MAX)),
             changes: BoundedQueue::new(start, CHANGES_MAX, BYTES_MAX),
+            followed_until: 0,
         };
         let (index, started) = (watch::Sender::new(start.index), (now, Moment::now()));
         History(Arc::new(Inner { queues: Mutex::new(queues), index, started }))
@@ -141,6 +146,16 @@ impl History {
         queues.entries[queue_of(&entry)].push(self.next_stamp(now), entry.bytes(), entry);
     }
 
+    /// Returns whether a client may want the changes that have just happened. If not, every earlier index becomes too old.
+    fn begin_changes(&self, now: u64) -> bool {
+        let mut queues = lock(&self.0.queues);
+        let is_followed = now < queues.followed_until;
+        if !is_followed {
+            queues.changes = BoundedQueue::new(self.next_stamp(now), CHANGES_MAX, BYTES_MAX);
+        }
+        is_followed
+    }
+
     fn add_change(&self, now: u64, change: Change) {
         let mut queues = lock(&self.0.queues);
         queues.changes.push(
@@ -163,6 +178,7 @@ impl History {
 
     fn read_at(&self, now: u64, known: u64) -> Update {
         let mut queues = lock(&self.0.queues);
+        queues.followed_until = now + FOLLOWED_FOR.as_secs() * 1000;
         let index = self.index();
         let changes = (queues.changes.complete_after().index..=index)
             .contains(&known)
@@ -223,6 +239,18 @@ mod tests {
                 assert!(time.abs_diff(now) < 60_000, "{time} is not near {now}");
             }
         }
+    }
+
+    #[test]
+    fn a_client_that_returns_after_changes_were_skipped_reads_everything() {
+        let history = History::new(HOUR);
+        assert!(!history.begin_changes(HOUR));
+        let known = history.read_at(HOUR, 0).index;
+        assert!(history.begin_changes(HOUR + 660_000), "a blocking query may still be waiting");
+        assert_eq!(history.read_at(HOUR + 660_000, known).changes, Some(Vec::new()));
+        assert!(!history.begin_changes(2 * HOUR));
+        assert_ne!(history.index(), known, "a client that waits wakes up");
+        assert_eq!(history.read_at(2 * HOUR, known).changes, None);
     }
 
     #[test]

@@ -116,11 +116,17 @@ impl Recorder {
 
     fn compare(&mut self) {
         let (view, registry) = (self.node.view(), self.node.registry());
+        let is_followed = self.history.begin_changes(self.history.now());
         let before = std::mem::replace(&mut self.view, Arc::clone(&view));
         before.all().diff(view.all(), |old, new| self.on_member(old, new));
         self.suspicions.retain(|name, _| view.get(name).is_some_and(|it| it.state() == State::Suspect));
         let before = std::mem::replace(&mut self.registry, Arc::clone(&registry));
-        before.records().diff(registry.records(), |old, new| self.on_record(old, new));
+        before.records().diff(registry.records(), |old, new| {
+            if is_followed {
+                self.add_changes(old, new);
+            }
+            self.on_check(old, new);
+        });
     }
 
     fn on_member(&self, old: Option<&Member>, new: Option<&Member>) {
@@ -159,7 +165,7 @@ impl Recorder {
         self.history.add_entry(self.history.now(), entry);
     }
 
-    fn on_record(&self, old: Option<&Record>, new: Option<&Record>) {
+    fn add_changes(&self, old: Option<&Record>, new: Option<&Record>) {
         if let Some(key) = new.or(old).map(Record::key).filter(|key| key.is_version()) {
             let change =
                 Change { node: key.owner.clone(), kind: Kind::Node, id: "".into(), service: "".into() };
@@ -179,6 +185,10 @@ impl Recorder {
         if let Some(change) = [new, old].into_iter().flatten().find_map(placeholder_change) {
             self.history.add_change(self.history.now(), change);
         }
+    }
+
+    fn on_check(&self, old: Option<&Record>, new: Option<&Record>) {
+        let Some(key) = new.or(old).map(Record::key) else { return };
         let (old, new) = (old.and_then(Record::check), new.and_then(Record::check));
         let (from, to) = (old.map(check_state), new.map(check_state));
         // A passing check that is registered or removed changes no health.
