@@ -24,7 +24,7 @@ const SHARDS: usize = 32;
 /// A longer list does not fit, and would only evict the entries of other services.
 const INSTANCES_MAX: usize = 4096;
 /// The entries of removed instances stay while a shard has fewer bytes.
-const SWEEP_MIN: usize = 8 << 10;
+const SWEEP_MIN: usize = 4 << 10;
 
 #[derive(Default)]
 pub(crate) struct EntryCache {
