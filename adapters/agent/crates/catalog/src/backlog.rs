@@ -9,8 +9,9 @@ use tidings_core::View;
 use tidings_core::registry::RegistryView;
 use tidings_core::registry::record::{Key, Kind, Record};
 
-/// The catalog is updated once this many records have changed. A reader applies fewer on its own thread.
-const DEFERRED_MAX: usize = 64;
+/// The catalog is updated once this many records have changed. Larger updates cost less per record, but a reader
+/// applies fewer on its own thread, which must take only a few milliseconds.
+const DEFERRED_MAX: usize = 512;
 
 pub(crate) type Views = Arc<(Arc<View>, Arc<RegistryView>)>;
 
