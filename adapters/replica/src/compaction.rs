@@ -11,6 +11,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::host::Level;
+use crate::machine::contents::find_last_range;
 use crate::member::Member;
 use crate::space::{Size, Space};
 use crate::types::LogId;
@@ -97,7 +98,7 @@ impl Member {
                 retry_at = Instant::now() + RETRY_PAUSE;
             }
             if let Some(snapshot) = self.machine.saved_position().filter(|it| Some(*it) != purged_for) {
-                purged_for = self.purge(snapshot).await.map(|()| snapshot);
+                purged_for = self.purge(snapshot, purged_for.is_none()).await.map(|()| snapshot);
             }
             self.compaction.is_running.store(false, Ordering::Relaxed);
             self.compaction.finished.notify_waiters();
@@ -105,7 +106,7 @@ impl Member {
     }
 
     /// Removes the entries that a snapshot covers. `None`: that must be tried again.
-    async fn purge(&self, snapshot: LogId) -> Option<()> {
+    async fn purge(&self, snapshot: LogId, is_first: bool) -> Option<()> {
         let (settings, mut metrics) = (&self.shared.settings, self.raft.metrics());
         self.raft.trigger().snapshot().await.ok()?;
         timeout(settings.heartbeat, metrics.wait_until(|it| it.snapshot >= Some(snapshot)))
@@ -115,9 +116,13 @@ impl Member {
         let kept = (settings.compact_bytes as u64 / 4).min(self.space().log_max() / 8);
         // A follower that is behind may come back with version 0.5.0, and then needs the snapshot.
         let range = self.machine.contents().last_range.filter(|id| *id <= snapshot).map(|id| id.index);
-        let Some(position) = self.log.purge_point(&snapshot, kept as usize).max(range) else {
-            return Some(());
-        };
+        let mut position = self.log.purge_point(&snapshot, kept as usize).max(range);
+        if is_first {
+            // The last run may have ended between a snapshot and its purge, and this run never applies those entries.
+            let rest = self.log.entries(position.map_or(0, |it| it + 1), snapshot.index + 1, usize::MAX);
+            position = position.max(find_last_range(rest));
+        }
+        let Some(position) = position else { return Some(()) };
         self.check_room(self.log.bytes_after(position)).ok()?;
         self.raft.trigger().purge_log(position).await.ok()?;
         // The library postpones the purge while it is sending these entries.

@@ -195,7 +195,7 @@ impl LogStore {
         last_purged.map(|entry| entry.log_id.index)
     }
 
-    fn entries(&self, start: u64, end: u64, bytes_max: usize) -> Vec<Entry> {
+    pub(crate) fn entries(&self, start: u64, end: u64, bytes_max: usize) -> Vec<Entry> {
         let (journal, mut bytes) = (lock(&self.journal), 0_usize);
         let wanted = journal.entries.range(journal.count_before(start)..).take_while(|entry| {
             bytes = bytes.saturating_add(entry_size(entry));

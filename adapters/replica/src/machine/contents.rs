@@ -148,6 +148,27 @@ fn decode_batch(pieces: &[Bytes]) -> Result<Vec<(u64, Vec<Run>)>, Malformed> {
     store::log::decode_runs(&bytes.into())
 }
 
+/// The position of the last batch among these entries that deletes a range, or that may do so and has lost its start.
+pub(crate) fn find_last_range(entries: Vec<Entry>) -> Option<u64> {
+    let (mut pieces, mut last) = (Vec::new(), None);
+    for entry in entries {
+        match entry.payload {
+            EntryPayload::Normal(Proposal::Takeover) => pieces.clear(),
+            EntryPayload::Normal(Proposal::Piece(piece)) => {
+                pieces.push(piece.bytes);
+                if piece.is_last {
+                    let is_free_of_ranges = decode_batch(&std::mem::take(&mut pieces)).is_ok_and(|commits| {
+                        !commits.iter().flat_map(|(_, runs)| runs).any(|run| matches!(run, Run::Range(_)))
+                    });
+                    last = if is_free_of_ranges { last } else { Some(entry.log_id.index) };
+                }
+            }
+            _ => {}
+        }
+    }
+    last
+}
+
 /// Passes changes to the host, a few at a time.
 pub(super) fn report(run: Run, host: &dyn Host, is_recent: bool) {
     let receive = |changes: &[Change]| host.on_changes(changes, is_recent);
