@@ -76,7 +76,8 @@ impl Cluster {
         let mut cluster = Cluster { processes: Vec::new(), dir: Directory::new("fleet")? };
         for host in 0..agents {
             cluster.add(product)?;
-            wait_for(host, "/v1/agent/self", |status, _| status == 200).await?;
+            // With ACLs, no request succeeds until all servers have started.
+            wait_for(host, "/v1/agent/self", |_, _| true).await?;
         }
         for host in 0..agents {
             wait_for(host, "/v1/kv/none", |status, _| status == 404).await?;
