@@ -99,6 +99,34 @@ mod tests {
 
     use crate::{LiveCatalog, Watch};
 
+    /// Nothing follows the node here, as if the node's thread had not got to it yet.
+    #[tokio::test(start_paused = true)]
+    async fn a_writer_reads_its_own_deferred_writes() {
+        let mut config = Config::lan("a", "127.0.0.1:0".parse().unwrap());
+        config.registry.enabled = true;
+        let node = tidings_tokio::spawn(config, Options::default()).unwrap();
+        let (live, mut written) = (LiveCatalog::new(node.clone()), 0);
+        for count in [1, 10, super::DEFERRED_MAX + 10] {
+            let before = live.snapshot().index();
+            for _ in 0..count {
+                let service = Service { name: "web".into(), ..Service::default() };
+                let id = written.to_string().into();
+                node.register(RegistryCommand::Register {
+                    id,
+                    service,
+                    checks: Vec::new(),
+                    replace_checks: false,
+                })
+                .await
+                .unwrap();
+                live.catch_up_lazily().await;
+                written += 1;
+            }
+            assert_eq!(live.snapshot().instance_count("web"), written);
+            assert!(live.snapshot().index() - before <= 3, "the writes were indexed one by one");
+        }
+    }
+
     /// Compares with a catalog that is updated after every command.
     #[tokio::test(start_paused = true)]
     async fn readers_and_watchers_miss_no_deferred_change() {

@@ -298,6 +298,14 @@ impl LiveCatalog {
         let _ = env::spawn_blocking(move || catalog.refresh()).await;
     }
 
+    /// As [`catch_up`](Self::catch_up), but leaves changes that nobody is waiting for to the next read.
+    #[doc(hidden)]
+    pub async fn catch_up_lazily(&self) {
+        if !self.defer() {
+            self.catch_up().await;
+        }
+    }
+
     /// Follows the node until it ends.
     pub async fn follow(self) {
         let mut changed = self.0.node.changes();

@@ -6,8 +6,9 @@
 use std::collections::BTreeMap;
 
 use serde_json::json;
-use tidings_core::registry::catalog::Node;
+use tidings_core::registry::RegistryView;
 use tidings_core::registry::check::CheckSpec;
+use tidings_core::registry::record::{Key, Kind};
 
 /// Starts the ID of a copy's check, the reason of mirrored maintenance, and the output of a forwarded heartbeat.
 pub const MIRROR_PREFIX: &str = "tidings-mirror:";
@@ -31,11 +32,14 @@ pub fn listed_checks(notes: &str) -> Option<CheckTypes> {
 /// Gives a new check the status of its instance's copy, if the original has a check with the same ID and type.
 ///
 /// Consul keeps the status of a check that is registered again. The copy has the worst status of the original's checks, so
-/// no check starts better than it would have in Consul.
-pub fn inherit_status(node: &Node, specs: &mut [CheckSpec]) {
+/// no check starts better than it would have in Consul. `agent` is the name of this agent.
+pub fn inherit_status(registry: &RegistryView, agent: &str, specs: &mut [CheckSpec]) {
     let Some(instance) = specs.first().map(|spec| &spec.service_id) else { return };
     let (instance, mirror_id) = (instance.clone(), format!("{MIRROR_PREFIX}{instance}"));
-    let find = |id: &str| node.checks_of(&instance).find(|it| **it.id() == *id)?.record().check();
+    let find = |id: &str| {
+        let key = Key { owner: agent.into(), node: agent.into(), kind: Kind::Check, id: id.into() };
+        registry.get(&key)?.check().filter(|check| check.service_id == instance)
+    };
     let Some(mirrored) = find(&mirror_id) else { return };
     let Some(types) = listed_checks(&mirrored.notes) else { return };
     for spec in specs.iter_mut().filter(|spec| find(&spec.id).is_none()) {

@@ -44,7 +44,7 @@ pub(crate) async fn run_command(api: &ConsulApi, caller: &Caller, command: Regis
             if let Some((action, id)) = change {
                 api.control.log().debug("agent", format_args!("{action} {:?}", &*id));
             }
-            api.catalog.catch_up().await;
+            api.catalog.catch_up_lazily().await;
             Response::done()
         }
         Err(Error::Command(CommandError::Registry(error))) => refusal(api, &error),
@@ -85,7 +85,7 @@ pub(crate) async fn register_service(api: &ConsulApi, request: &Request) -> Resu
     let fields = Fields::parse(&request.body).map_err(RegistrationError::Body)?;
     let registration::Registration { id, service, mut checks, unsupported } =
         registration::own_service(fields, api.registry.allowed)?;
-    own(api, |node| mirror::inherit_status(node, &mut checks));
+    mirror::inherit_status(&api.catalog.node().registry(), api.name(), &mut checks);
     let replace_checks = request.params.get("replace-existing-checks").is_some_and(is_on);
     let warnings = [registration::reject(unsupported)?, warnings(&service)].concat();
     let answer =
@@ -102,7 +102,7 @@ fn is_on(text: &str) -> bool {
 pub(crate) async fn register_check(api: &ConsulApi, request: &Request) -> Result<Response, Response> {
     let fields = Fields::parse(&request.body).map_err(RegistrationError::Body)?;
     let (mut spec, unsupported) = registration::lone_check(fields, api.registry.allowed)?;
-    own(api, |node| mirror::inherit_status(node, std::slice::from_mut(&mut spec)));
+    mirror::inherit_status(&api.catalog.node().registry(), api.name(), std::slice::from_mut(&mut spec));
     let warnings = registration::reject(unsupported)?;
     Ok(run_command(api, &request.caller, RegistryCommand::RegisterCheck(spec))
         .await
