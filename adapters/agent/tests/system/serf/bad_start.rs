@@ -4,9 +4,10 @@
 //! shows.
 
 use std::fs;
-use std::net::{TcpListener, UdpSocket};
+use std::net::{TcpListener, TcpStream, UdpSocket};
 
 use crate::serf::harness::{LONG_TIMEOUT, Peer, Tidings};
+use crate::support::wait::until;
 use crate::support::{Command, Host, assert_contains, needs, tidings};
 
 /// `tidings agent` at addresses that no other test has.
@@ -37,6 +38,8 @@ fn ports_in_use_are_named_whichever_process_has_them() {
     let tcp = TcpListener::bind(host.addr(7373)).unwrap();
     fails(&agent, &["Error starting RPC listener", "7373", "address already in use"]);
     drop(tcp);
+    // A process that another test is starting has a copy of every socket until it executes its program.
+    until("the listener is closed", || TcpStream::connect(host.addr(7373)).is_err());
     // Nothing was left behind by those: the same addresses serve now.
     let agent = Peer::start(Tidings.agent("x").on(host));
     assert_eq!(agent.statuses().len(), 1);
