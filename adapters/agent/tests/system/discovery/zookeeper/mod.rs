@@ -354,3 +354,37 @@ async fn registrations_end_although_a_slow_server_lets_their_removals_time_out()
     timeout(2 * TIMEOUT, leaves.join_all()).await.unwrap().into_iter().for_each(Result::unwrap);
     assert_eq!(open(&server, "/apps").list("web").await.unwrap().available().len(), 0);
 }
+
+/// A proxy for one client, which passes on only about 10 kB of its requests per second.
+async fn slow_to_read(server: String) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let addr = listener.local_addr().unwrap();
+    tokio::spawn(async move {
+        while let Ok((client, _)) = listener.accept().await {
+            let (mut requests, mut to_client) = client.into_split();
+            let (mut responses, mut to_server) = TcpStream::connect(&server).await.unwrap().into_split();
+            tokio::spawn(async move { tokio::io::copy(&mut responses, &mut to_client).await });
+            let mut chunk = [0; 500];
+            while let Ok(len @ 1..) = requests.read(&mut chunk).await
+                && to_server.write_all(&chunk[..len]).await.is_ok()
+            {
+                sleep(Duration::from_micros(100 * len as u64)).await;
+            }
+        }
+    });
+    addr.to_string()
+}
+
+#[tokio::test]
+async fn many_registrations_at_once_all_get_through_to_a_slow_server() {
+    needs!(JAVA, ZOOKEEPER, MANY_IPS);
+    let server = Server::alone();
+    let proxy = slow_to_read(server.addr.clone()).await;
+    let discovery = Discovery::open(&format!("zookeeper://{proxy}/apps")).unwrap();
+    let web = |n| Registration::new("web", 80).id(format!("web{n}")).host("h").ttl(10 * TIMEOUT);
+    let registrations: Vec<_> = (0..600).map(|n| discovery.register(web(n)).unwrap()).collect();
+    for registration in &registrations {
+        timeout(TIMEOUT, registration.accepted()).await.unwrap().unwrap();
+    }
+    assert_eq!(open(&server, "/apps").list("web").await.unwrap().available().len(), 600);
+}
