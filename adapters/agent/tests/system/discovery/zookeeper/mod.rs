@@ -10,6 +10,7 @@ use std::time::Duration;
 use tempfile::TempDir;
 use tidings_client::discovery::{Discovery, Error, Registration, RegistrationStatus};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
 
@@ -316,23 +317,31 @@ async fn a_server_without_the_others_confirms_no_leader() {
     timeout(TIMEOUT, leader.lost()).await.unwrap();
 }
 
-/// A proxy that passes on only about 1 kB of responses per second while `is_slow` is set.
-async fn throttled(server: String, is_slow: Arc<AtomicBool>) -> String {
+/// Copies a stream, and pauses for `time_per_byte` after each byte.
+async fn copy_slowly(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, time_per_byte: impl Fn() -> Duration) {
+    let mut chunk = [0; 100];
+    while let Ok(len @ 1..) = from.read(&mut chunk).await
+        && to.write_all(&chunk[..len]).await.is_ok()
+    {
+        let pause = time_per_byte() * len as u32;
+        if !pause.is_zero() {
+            sleep(pause).await;
+        }
+    }
+}
+
+/// A proxy that takes `request_time` for each byte of a request. While `has_slow_responses` is set, it also passes on only
+/// about 1 kB of responses per second.
+async fn throttled(server: String, request_time: Duration, has_slow_responses: Arc<AtomicBool>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap();
     tokio::spawn(async move {
+        let response_time = || Duration::from_millis(has_slow_responses.load(Ordering::Relaxed).into());
         while let Ok((client, _)) = listener.accept().await {
-            let (mut requests, mut to_client) = client.into_split();
-            let (mut responses, mut to_server) = TcpStream::connect(&server).await.unwrap().into_split();
-            tokio::spawn(async move { tokio::io::copy(&mut requests, &mut to_server).await });
-            let mut chunk = [0; 100];
-            while let Ok(len @ 1..) = responses.read(&mut chunk).await
-                && to_client.write_all(&chunk[..len]).await.is_ok()
-            {
-                if is_slow.load(Ordering::Relaxed) {
-                    sleep(Duration::from_millis(len as u64)).await;
-                }
-            }
+            let (requests, to_client) = client.into_split();
+            let (responses, to_server) = TcpStream::connect(&server).await.unwrap().into_split();
+            tokio::spawn(copy_slowly(requests, to_server, move || request_time));
+            copy_slowly(responses, to_client, response_time).await;
         }
     });
     addr.to_string()
@@ -342,7 +351,7 @@ async fn throttled(server: String, is_slow: Arc<AtomicBool>) -> String {
 async fn registrations_end_although_a_slow_server_lets_their_removals_time_out() {
     needs!(JAVA, ZOOKEEPER, MANY_IPS);
     let (server, is_slow) = (Server::alone(), Arc::new(AtomicBool::new(false)));
-    let proxy = throttled(server.addr.clone(), is_slow.clone()).await;
+    let proxy = throttled(server.addr.clone(), Duration::ZERO, is_slow.clone()).await;
     let discovery = Discovery::open(&format!("zookeeper://{proxy}/apps")).unwrap();
     let web = |n| Registration::new("web", 80).id(format!("web{n}")).host("h").ttl(10 * TIMEOUT);
     let registrations: Vec<_> = (0..120).map(|n| discovery.register(web(n)).unwrap()).collect();
@@ -355,31 +364,11 @@ async fn registrations_end_although_a_slow_server_lets_their_removals_time_out()
     assert_eq!(open(&server, "/apps").list("web").await.unwrap().available().len(), 0);
 }
 
-/// A proxy for one client, which passes on only about 10 kB of its requests per second.
-async fn slow_to_read(server: String) -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let addr = listener.local_addr().unwrap();
-    tokio::spawn(async move {
-        while let Ok((client, _)) = listener.accept().await {
-            let (mut requests, mut to_client) = client.into_split();
-            let (mut responses, mut to_server) = TcpStream::connect(&server).await.unwrap().into_split();
-            tokio::spawn(async move { tokio::io::copy(&mut responses, &mut to_client).await });
-            let mut chunk = [0; 500];
-            while let Ok(len @ 1..) = requests.read(&mut chunk).await
-                && to_server.write_all(&chunk[..len]).await.is_ok()
-            {
-                sleep(Duration::from_micros(100 * len as u64)).await;
-            }
-        }
-    });
-    addr.to_string()
-}
-
 #[tokio::test]
 async fn many_registrations_at_once_all_get_through_to_a_slow_server() {
     needs!(JAVA, ZOOKEEPER, MANY_IPS);
     let server = Server::alone();
-    let proxy = slow_to_read(server.addr.clone()).await;
+    let proxy = throttled(server.addr.clone(), Duration::from_micros(100), Arc::default()).await;
     let discovery = Discovery::open(&format!("zookeeper://{proxy}/apps")).unwrap();
     let web = |n| Registration::new("web", 80).id(format!("web{n}")).host("h").ttl(10 * TIMEOUT);
     let registrations: Vec<_> = (0..600).map(|n| discovery.register(web(n)).unwrap()).collect();

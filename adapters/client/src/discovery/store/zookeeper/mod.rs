@@ -38,7 +38,8 @@ const ATTEMPTS: usize = 5;
 /// Maximum concurrent writes of instances. A write that times out has to be looked for and repeated or deleted, so without
 /// a limit, many registrations would keep a slow server too busy to answer any of them in time.
 const WRITES_MAX: usize = 16;
-/// The longest wait for a turn to write: half of the time that a registration allows for its request.
+/// The longest wait for a turn to write: half of the time that a registration allows for its request. That time is
+/// 4 s, or a third of a shorter TTL.
 const TURN_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// A ZooKeeper of version 3.5.3 or newer.
