@@ -84,7 +84,7 @@ impl Serf {
             self.merge_leave(cx, cluster, &Leave { ltime, node, prune: false });
         }
         for (node, ltime) in statuses().filter(|(node, _)| !left.contains(node)) {
-            self.on_join_intent(cx, &mut cluster.members, &Join { ltime, node });
+            self.merge_join(cx, cluster, &Join { ltime, node });
         }
         if ignore_old && self.joined == Time::ZERO && cluster.members.others_alive() {
             self.joined = cx.now;
@@ -111,6 +111,16 @@ impl Serf {
         if cluster.members.others_alive() {
             cluster.members.local.mark_joined();
             self.start_participating(cx, LamportTime(1));
+        }
+    }
+
+    /// Applies a status time from a peer's state. A new one for this node belongs to an intent that this node missed. If
+    /// that was a forced leave, only a later join intent makes a Serf agent list this node as alive again.
+    fn merge_join(&mut self, cx: &mut Context, cluster: &mut Cluster, join: &Join<'_>) {
+        let is_new = self.on_join_intent(cx, &mut cluster.members, join);
+        let local = &cluster.members.local;
+        if is_new && *join.node == *local.name && !self.leaving.is_leaving() && !local.is_name_in_doubt() {
+            self.announce_join(cx, cluster);
         }
     }
 

@@ -125,6 +125,24 @@ fn a_member_that_is_stuck_in_leaving_is_queried() {
     assert_eq!(cluster.member(1, 0).unwrap().status_ltime(), LamportTime(52));
 }
 
+/// A Serf agent never repeats a forced leave, and its push/pulls have only the intent's time.
+#[test]
+fn a_member_refutes_an_intent_that_it_knows_only_from_a_push_pull() {
+    let plan = Cluster::lan(3).configure(|_, config| {
+        config.push_pull.interval = Some(secs(2));
+        // Digests would deliver the intent itself.
+        config.gossip.rings = false;
+    });
+    let mut cluster = plan.start();
+    cluster.partition(&[0]);
+    cluster.inject(address(1), 2, &wire::join_intent("n0", 50));
+    cluster.run(secs(2));
+    cluster.heal();
+    cluster.run(secs(60));
+    let times = [0, 1, 2].map(|at| cluster.member(at, 0).unwrap().status_ltime());
+    assert_eq!(times, [LamportTime(51); 3], "it is refuted exactly once");
+}
+
 #[test]
 fn the_failed_and_the_left_are_forgotten_in_time() {
     let mut cluster = Cluster::lan(4)
