@@ -8,15 +8,28 @@ use std::process::ExitCode;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Has the allocator return large buffers to the system as soon as they are freed. By default it keeps them for a
-/// while, so a burst of large messages would take more memory than the agent's limits allow for.
+/// Has the allocator return freed memory to the system sooner. With its defaults, the agent's memory would grow with the
+/// rate of changes, and a burst of large messages would take more than the agent's limits allow for.
 #[cfg(any(target_env = "gnu", target_env = "musl"))]
-fn release_large_buffers_promptly() {
-    use mimalloc::sys::{mi_option_arena_purge_immediate_size, mi_option_set};
+fn release_memory_promptly() {
+    use mimalloc::sys::{
+        mi_option_arena_purge_immediate_size, mi_option_generic_collect, mi_option_page_full_retain,
+        mi_option_purge_delay, mi_option_set,
+    };
 
-    const LARGE_KIB: std::ffi::c_long = 1024;
-    // SAFETY: the call takes no pointers. It is not thread-safe, and `main` makes it before starting any thread.
-    unsafe { mi_option_set(mi_option_arena_purge_immediate_size, LARGE_KIB) };
+    for (option, value) in [
+        // In KiB. Larger buffers are returned as soon as they are freed.
+        (mi_option_arena_purge_immediate_size, 500),
+        // In milliseconds. With 10, uncached lookups take a quarter more CPU time, to fault their pages in again.
+        (mi_option_purge_delay, 100),
+        // A thread collects its empty pages after this many slow allocations.
+        (mi_option_generic_collect, 1000),
+        // A thread does not keep its full pages to itself.
+        (mi_option_page_full_retain, 0),
+    ] {
+        // SAFETY: the call takes no pointers. It is not thread-safe, and `main` makes it before starting any thread.
+        unsafe { mi_option_set(option, value) };
+    }
 }
 
 /// The allocator turns off transparent huge pages before `main` runs. Whether they were on must be read even earlier.
@@ -49,6 +62,6 @@ fn main() -> ExitCode {
     #[cfg(any(target_env = "gnu", target_env = "musl"))]
     huge_pages::restore_in_children();
     #[cfg(any(target_env = "gnu", target_env = "musl"))]
-    release_large_buffers_promptly();
+    release_memory_promptly();
     ExitCode::from(tidings::cli::run_process())
 }
