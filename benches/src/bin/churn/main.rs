@@ -1,8 +1,10 @@
-//! `churn [REPLACEMENTS] [LIMIT] [--only KIND] [--consul PATH]`: the memory of agents whose data keeps being replaced.
+//! `churn [REPLACEMENTS] [LIMIT] [RATE] [--only KIND] [--consul PATH]`: the memory of agents whose data keeps being replaced.
 //!
-//! Three servers and a client keep 200 things of one kind alive, and replace them as fast as they can, under names that never
-//! repeat. Instances are replaced `REPLACEMENTS` times (default: a million). Keys, sessions, tokens and events get a tenth of
-//! that, and members a hundredth. Each kind has its own cluster. Consul runs only the instances.
+//! Three servers and a client keep 200 things of one kind alive, and replace them under names that never repeat. Instances
+//! are replaced `REPLACEMENTS` times (default: a million). Keys, sessions, tokens and events get a tenth of that, and members
+//! a hundredth. Each kind has its own cluster. Consul runs only a fiftieth of the instances, because it is slower.
+//!
+//! There are at most `RATE` replacements a second (default: 500), so that the result does not depend on the machine's speed.
 //!
 //! Afterward, a new client joins. Both clients must then list exactly what is alive.
 //!
@@ -37,7 +39,10 @@ fn main() -> ExitCode {
     let mut words: Vec<String> = std::env::args().skip(1).collect();
     let consul = take_flag(&mut words, "--consul").map(PathBuf::from);
     let only = take_flag(&mut words, "--only");
-    fleet::measure_with(words, Duration::from_secs(6 * 3600), &[1_000_000, 15], async |options| {
+    fleet::measure_with(words, Duration::from_secs(6 * 3600), &[1_000_000, 15, 500], async |options| {
+        if options.numbers.contains(&0) {
+            return Err("use no number below 1".into());
+        }
         let is_selected = |kind: &Kind| only.as_ref().is_none_or(|name| name == kind.name());
         let kinds = Vec::from_iter(KINDS.into_iter().filter(is_selected));
         if kinds.is_empty() {
@@ -48,7 +53,7 @@ fn main() -> ExitCode {
 }
 
 async fn run_all(options: &Options, kinds: &[Kind], consul: Option<&Path>) -> Result<(), Failure> {
-    let (replacements, limit) = (options.numbers[0], options.numbers[1]);
+    let [replacements, limit, rate] = [0, 1, 2].map(|i| options.numbers[i]);
     let mut too_large = Vec::new();
     for &kind in kinds {
         let (dir, mut options) = (Directory::new("churn")?, options.clone());
@@ -56,12 +61,12 @@ async fn run_all(options: &Options, kinds: &[Kind], consul: Option<&Path>) -> Re
         std::fs::write(&config, kind.config())
             .map_err(|error| format!("cannot write {config:?}: {error}"))?;
         options.flags.push(format!("-config-file={}", config.display()));
-        if run(Product::Tidings(&options), kind, replacements).await? >= limit as f64 {
+        if run(Product::Tidings(&options), kind, replacements, rate).await? >= limit as f64 {
             too_large.push(kind.name());
         }
     }
     if let Some(program) = consul {
-        run(Product::Consul(program), Kind::Instances, replacements).await?;
+        run(Product::Consul(program), Kind::Instances, replacements / 50, rate).await?;
     }
     if too_large.is_empty() {
         Ok(())
@@ -71,7 +76,7 @@ async fn run_all(options: &Options, kinds: &[Kind], consul: Option<&Path>) -> Re
 }
 
 /// Returns the peak of both clients, in MiB.
-async fn run(product: Product<'_>, kind: Kind, replacements: usize) -> Result<f64, Failure> {
+async fn run(product: Product<'_>, kind: Kind, replacements: usize, rate: usize) -> Result<f64, Failure> {
     let mut cluster = Cluster::start(product, CLIENT + 1).await?;
     let (count, done, start) = (kind.count(replacements), Rc::new(Cell::new(0)), Instant::now());
     let mut peaks = Peaks::default();
@@ -97,7 +102,7 @@ async fn run(product: Product<'_>, kind: Kind, replacements: usize) -> Result<f6
             next_line += count.div_ceil(10).max(1);
         }
     };
-    let alive = peaks.during(&cluster, progress, kind.replace(count, Rc::clone(&done))).await?;
+    let alive = peaks.during(&cluster, progress, kind.replace(count, rate, Rc::clone(&done))).await?;
     peaks.during(&cluster, |_| (), kind.verify(CLIENT, &alive)).await?;
 
     cluster.add(product)?;
@@ -107,7 +112,7 @@ async fn run(product: Product<'_>, kind: Kind, replacements: usize) -> Result<f6
         Ok(())
     };
     peaks.during(&cluster, |_| (), joining).await?;
-    let what = format!("{count} {}", kind.name());
+    let what = format!("Replacing {}", kind.name());
     report(&format!("{what}: client"), peaks.of(CLIENT));
     report(&format!("{what}: client that joins afterward"), peaks.of(CLIENT + 1));
     report(&format!("{what}: server"), peaks.of_servers());

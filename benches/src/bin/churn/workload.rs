@@ -3,12 +3,14 @@
 use std::cell::Cell;
 use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 use tidings_benches::cluster::{call, connect, wait_for};
 use tidings_benches::fleet::Failure;
 use tidings_benches::web::Connection;
 use tokio::task::JoinSet;
+use tokio::time::{MissedTickBehavior, interval};
 
 use crate::{CLIENT, members};
 
@@ -77,6 +79,7 @@ impl Kind {
     pub(crate) async fn replace(
         self,
         count: usize,
+        rate: usize,
         done: Rc<Cell<usize>>,
     ) -> Result<BTreeSet<String>, Failure> {
         if self == Kind::Members {
@@ -84,7 +87,7 @@ impl Kind {
         }
         let mut writers = JoinSet::new();
         for writer in 0..WRITERS {
-            writers.spawn_local(self.write(writer % (CLIENT + 1), count, Rc::clone(&done)));
+            writers.spawn_local(self.write(writer % (CLIENT + 1), count, rate, Rc::clone(&done)));
         }
         let mut alive = BTreeSet::new();
         while let Some(ended) = writers.join_next().await {
@@ -93,13 +96,23 @@ impl Kind {
         Ok(alive)
     }
 
-    async fn write(self, host: usize, count: usize, done: Rc<Cell<usize>>) -> Result<Vec<String>, Failure> {
+    async fn write(
+        self,
+        host: usize,
+        count: usize,
+        rate: usize,
+        done: Rc<Cell<usize>>,
+    ) -> Result<Vec<String>, Failure> {
         let (mut connection, mut alive) = (connect(host).await?, VecDeque::new());
         while alive.len() < ALIVE / WRITERS {
             alive.push_back(self.create(&mut connection).await?);
         }
+        let mut pace =
+            interval(Duration::from_secs_f64(WRITERS as f64 / rate as f64).max(Duration::from_nanos(1)));
+        pace.set_missed_tick_behavior(MissedTickBehavior::Skip);
         while done.get() < count {
             done.set(done.get() + 1);
+            pace.tick().await;
             alive.push_back(self.create(&mut connection).await?);
             if let Some((method, path)) = alive.pop_front().and_then(|oldest| oldest.removal) {
                 call(&mut connection, method, &path, "").await?;

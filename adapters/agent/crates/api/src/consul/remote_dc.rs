@@ -1,5 +1,5 @@
 //! Requests with the `dc` of another datacenter (`adapters/agent/docs/datacenters.md#supported-requests`), at the agent that
-//! the client asks. The gateway there answers them in `from_across`.
+//! the client asks. The remote gateway answers them in `gateway_server`.
 
 use std::net::SocketAddr;
 use std::time::Duration;
