@@ -118,8 +118,7 @@ impl Serf {
     /// that was a forced leave, only a later join intent makes a Serf agent list this node as alive again.
     fn merge_join(&mut self, cx: &mut Context, cluster: &mut Cluster, join: &Join<'_>) {
         let is_new = self.on_join_intent(cx, &mut cluster.members, join);
-        let local = &cluster.members.local;
-        if is_new && *join.node == *local.name && !self.leaving.is_leaving() && !local.is_name_in_doubt() {
+        if is_new && *join.node == *cluster.members.local.name && !self.leaving.is_leaving() {
             self.announce_join(cx, cluster);
         }
     }
