@@ -134,9 +134,7 @@ impl Kind {
         let text = |value: &Value| value.as_str().map(str::to_owned).ok_or("a response lacks an ID");
         let (id, lookup, removal) = match self {
             Kind::Instances => {
-                // The IDs are as long as Nomad's.
-                let id = format!("_nomad-task-{}-group-web-web-http", uuid());
-                let check_id = format!("_nomad-check-{:032x}{:08x}", fastrand::u128(..), fastrand::u32(..));
+                let (id, check_id) = instance_ids();
                 let check = json!({"CheckID": check_id, "TTL": "1h", "Status": "passing"});
                 let tags = ["http".to_owned(), format!("build-{}", uuid())];
                 let body = json!({"ID": id, "Name": name, "Port": 8080, "Tags": tags, "Check": check});
@@ -196,6 +194,18 @@ impl Kind {
         })
         .await
     }
+}
+
+/// The IDs of an instance and its check, in the form that either Nomad or Kubernetes would give them.
+fn instance_ids() -> (String, String) {
+    if fastrand::bool() {
+        let check_id = format!("_nomad-check-{:032x}{:08x}", fastrand::u128(..), fastrand::u32(..));
+        return (format!("_nomad-task-{}-group-web-web-http", uuid()), check_id);
+    }
+    let random = |len| String::from_iter((0..len).map(|_| fastrand::digit(36)));
+    let id = format!("churn-checkout-api-{}-{}-checkout-api", random(10), random(5));
+    let check_id = format!("production/{id}/kubernetes-health-check");
+    (id, check_id)
 }
 
 pub(crate) fn uuid() -> String {

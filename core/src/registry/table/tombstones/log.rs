@@ -5,10 +5,11 @@
 
 use alloc::borrow::Cow;
 use alloc::collections::VecDeque;
+use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::packed_id::{self, PackedId};
+use super::packed_id::{self, Difference, PackedId};
 use crate::interface::time::Time;
 use crate::registry::record::{Key, Kind, LentKey, Stamp, Update};
 use crate::registry::service::Text;
@@ -18,6 +19,8 @@ use crate::wire::msgpack::{Dialect, Reader, Writer};
 const BLOCK_LEN: usize = 256;
 /// Bounds the time per tombstone if IDs have nothing in common.
 const TEMPLATES_SEARCHED: usize = 32;
+/// A block stores this many templates whole, even if they are similar, because each may be used many times.
+const TEMPLATES_MIN: usize = 8;
 
 /// Numbers the slots consecutively. It wraps around, which is safe because a log is much shorter than its range.
 pub(super) type SlotId = u32;
@@ -65,8 +68,9 @@ pub(super) struct Slot<'a> {
 struct Block {
     /// The offset of each slot in `values`.
     slots: Vec<u32>,
-    /// For each slot, in MessagePack: kind, index of the owner, gap, nanoseconds after `until`, index of the ID's template,
-    /// the ID's digits, node (nil for the owner), generation and version. The templates lie between the slots.
+    /// For each slot, in MessagePack: kind, index of the owner, gap, nanoseconds after `until`, the ID, node (nil for the
+    /// owner), generation and version. An ID is the index of a template, the difference from that template or nil, and the
+    /// digits. The templates lie between the slots.
     values: Vec<u8>,
     /// The offset of each template in `values`.
     templates: Vec<u32>,
@@ -80,14 +84,32 @@ impl Block {
         Reader::new(&self.values[self.templates[index] as usize..]).bytes().ok()
     }
 
-    /// Returns its index.
-    fn add_template(&mut self, template: &[u8]) -> usize {
-        let mut recent = (0..self.templates.len()).rev().take(TEMPLATES_SEARCHED);
-        recent.find(|index| self.template(*index) == Some(template)).unwrap_or_else(|| {
-            self.templates.push(self.values.len() as u32);
-            Writer::new(&mut self.values, Dialect::Gossip).bytes(template);
-            self.templates.len() - 1
-        })
+    /// Returns its index, or the index of a similar template and the difference from that.
+    fn add_template<'t>(&mut self, template: &'t [u8]) -> (usize, Option<Difference<'t>>) {
+        let indexes = (0..self.templates.len()).rev().take(TEMPLATES_SEARCHED);
+        let recent = indexes.filter_map(|index| Some((index, self.template(index)?)));
+        if let Some((index, _)) = recent.clone().find(|(_, it)| *it == template) {
+            return (index, None);
+        }
+        let differences = recent.map(|(index, base)| (index, Difference::new(base, template)));
+        if self.templates.len() >= TEMPLATES_MIN
+            && let Some((index, difference)) = differences.min_by_key(|(_, it)| it.middle.len())
+            && difference.middle.len() <= template.len() / 2
+        {
+            return (index, Some(difference));
+        }
+        self.templates.push(self.values.len() as u32);
+        Writer::new(&mut self.values, Dialect::Gossip).bytes(template);
+        (self.templates.len() - 1, None)
+    }
+
+    fn read_id(&self, r: &mut Reader<'_>) -> Option<String> {
+        let base = self.template(r.u64().ok()? as usize)?;
+        if r.take_nil() {
+            return packed_id::unpack(base, r.bytes().ok()?);
+        }
+        let (prefix, middle, suffix) = (r.u64().ok()? as usize, r.bytes().ok()?, r.u64().ok()? as usize);
+        packed_id::unpack(&Difference { prefix, middle, suffix }.apply(base)?, r.bytes().ok()?)
     }
 
     /// Returns its index.
@@ -108,7 +130,7 @@ impl Block {
 
     fn tombstone(&self, at: usize) -> Option<Tombstone<'_>> {
         let (Slot { owner, until, kind, .. }, mut r) = self.slot(at)?;
-        let (kind, id) = (kind?, packed_id::unpack(self.template(r.u64().ok()? as usize)?, r.bytes().ok()?)?);
+        let (kind, id) = (kind?, self.read_id(&mut r)?);
         let node = if r.take_nil() { &owner.name } else { r.str().ok()? };
         let stamp =
             Stamp { generation: owner.generation.wrapping_add(r.u64().ok()?), version: r.u64().ok()? };
@@ -118,14 +140,20 @@ impl Block {
     fn push(&mut self, tombstone: &Tombstone<'_>, owner: &Arc<Owner>, gap: u32) {
         let (key, Tombstone { stamp, until, .. }) = (tombstone.key(), tombstone);
         let PackedId { template, digits } = packed_id::pack(key.id);
-        let (template_index, owner_index) = (self.add_template(&template), self.add_owner(owner));
+        let ((template_index, difference), owner_index) =
+            (self.add_template(&template), self.add_owner(owner));
         if self.slots.is_empty() {
             self.until = until.as_nanos();
         }
         self.slots.push(self.values.len() as u32);
         let mut w = Writer::new(&mut self.values, Dialect::Gossip);
         w.uint(key.kind as u64).uint(owner_index as u64).uint(gap.into());
-        w.uint(until.as_nanos().wrapping_sub(self.until)).uint(template_index as u64).bytes(&digits);
+        w.uint(until.as_nanos().wrapping_sub(self.until)).uint(template_index as u64);
+        match difference {
+            Some(it) => w.uint(it.prefix as u64).bytes(it.middle).uint(it.suffix as u64),
+            None => w.nil(),
+        };
+        w.bytes(&digits);
         let w = if key.node == key.owner { w.nil() } else { w.str(key.node) };
         w.uint(stamp.generation.wrapping_sub(owner.generation)).uint(stamp.version);
         if self.slots.len() == BLOCK_LEN {
@@ -152,6 +180,11 @@ impl Log {
     pub(super) fn starting_at(first: SlotId) -> Self {
         assert_eq!(first as usize % BLOCK_LEN, 0);
         Log { first, ..Log::default() }
+    }
+
+    #[cfg(test)]
+    pub(super) fn packed_bytes(&self) -> usize {
+        self.blocks.iter().map(|it| it.values.len() + 4 * (it.slots.len() + it.templates.len())).sum()
     }
 
     /// The number of slots, including vacant ones.

@@ -98,3 +98,40 @@ fn a_full_receiver_keeps_its_newest_tombstones() {
     sent.for_each(|update| add(&mut receiver, update.key()));
     assert!(newest.iter().all(|key| receiver.get(key.hash(SEED), key.lent()).is_some()));
 }
+
+#[test]
+fn common_forms_of_ids_take_little_memory() {
+    const COUNT: usize = 2048;
+    // Each `%` is a random character of the alphabet.
+    let uuid = "%%%%%%%%-%%%%-%%%%-%%%%-%%%%%%%%%%%%";
+    for (form, alphabet) in [
+        (&*format!("_nomad-task-{uuid}-group-web-web-http"), "0123456789abcdef"),
+        (&*format!("OrderService.Production.{uuid}"), "0123456789ABCDEF"),
+        (
+            "production/checkout-api-%%%%%%%%%%-%%%%%-checkout-api/kubernetes-health-check",
+            "bcdfghjklmnpqrstvwxz2456789",
+        ),
+        ("payment-gateway-worker-%%%%%%%%%%%%%%%%%%%%%%%%%%", "0123456789ABCDEFGHJKMNPQRSTVWXYZ"),
+        ("payment-gateway-worker-10.1.%%.%%:%%%%%", "0123456789"),
+    ] {
+        let (mut tombstones, mut draws) = (Tombstones::new(SEED), 0..);
+        let mut draw = |it: char| match it {
+            '%' => char::from(
+                alphabet.as_bytes()[hash::mix(SEED, draws.next().unwrap()) as usize % alphabet.len()],
+            ),
+            _ => it,
+        };
+        let mut expected = Vec::new();
+        for number in 0..COUNT {
+            // A check's ID is often that of its instance with a prefix.
+            let id: std::string::String =
+                ["", "service:"][number % 2].chars().chain(form.chars()).map(&mut draw).collect();
+            let key = Key { id: id.into(), ..key(1) };
+            tombstones.insert(key.hash(SEED), key.lent(), Stamp::default(), Time::ZERO);
+            expected.push(Update::Delete(key, Stamp::default()));
+        }
+        assert_eq!(sorted(tombstones.snapshot()), sorted(expected));
+        let bytes = tombstones.log.packed_bytes() / COUNT;
+        assert!(bytes <= 48, "{form}: {bytes} bytes each");
+    }
+}
