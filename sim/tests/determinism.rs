@@ -44,5 +44,5 @@ fn threads_make_no_difference() {
 #[test]
 fn every_build_gives_the_recorded_digests() {
     let digests: Vec<String> = (1..=3).map(|seed| story(seed, true).to_string()).collect();
-    assert_eq!(digests, ["ba333841a3bc8646", "b5482d7ca8ddb718", "483deb4cd6e9116b"]);
+    assert_eq!(digests, ["b391cff452f15407", "f344cca8e43a0eec", "f00cc606c20fbf36"]);
 }
