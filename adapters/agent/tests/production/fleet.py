@@ -22,7 +22,7 @@ def documented(text: str) -> str:
 
 def enter_sandbox(package: Path) -> None:
     """Moves to a new working directory. New hosts install its `tidings.deb`."""
-    assert os.getpid() == 1, "run this with `.ci/long automation`"
+    assert os.getpid() == 1, "run this with `.ci/long`"
     os.chdir(tempfile.mkdtemp(prefix="tidings-automation-", dir="/tmp"))
     shutil.copy(package, "tidings.deb")
     os.environ["PATH"] = "/usr/sbin:/usr/bin:/sbin:/bin"
