@@ -37,17 +37,17 @@ def connect() -> None:
         host.run(step("systemctl restart"))
         until("the store is complete", lambda host=host: host.run("sudo tidings store status"))
     until("doctor finds nothing", lambda: "No problems found" in laptop.run(step("source paris")))
-    assert re.search(r"^tokyo +up", laptop.run(step("source paris")), re.M)
+    assert re.search(r"^tokyo +up", laptop.run(step("source paris")), re.MULTILINE)
     assert "Warning" not in servers["paris"][0].setup("paris")
 
     printed = client.run(step("dig @"))
-    assert re.search(r"^web\b", printed, re.M) and printed.endswith(f"{web.ip}\n"), printed
+    assert re.search(r"^web\b", printed, re.MULTILINE) and printed.endswith(f"{web.ip}\n"), printed
     laptop.run(step("/v1/query"))
     until("the query fails over", lambda: client.run("dig @127.0.0.1 -p 8600 +short web.query.consul") == f"{web.ip}\n")
 
     client.fails(step("-token-file=web.token"), "ACL not found in datacenter tokyo")
     laptop.run(step("source tokyo"))
-    until("Tokyo accepts the token", lambda: re.search(r"^web\b", client.run(step("-token-file=web.token")), re.M))
+    until("Tokyo accepts the token", lambda: re.search(r"^web\b", client.run(step("-token-file=web.token")), re.MULTILINE))
     read = "tidings kv get -datacenter=tokyo -token-file=web.token"
     assert client.run(f"{read} web/city") == "tokyo\n"
     client.fails(f"{read} private", "Permission denied")
