@@ -2,6 +2,7 @@
 
 mod log;
 mod packed_id;
+mod pieces;
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;

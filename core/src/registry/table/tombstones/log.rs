@@ -5,11 +5,11 @@
 
 use alloc::borrow::Cow;
 use alloc::collections::VecDeque;
-use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::packed_id::{self, Difference, PackedId};
+use super::packed_id;
+use super::pieces::{self, Encoder};
 use crate::interface::time::Time;
 use crate::registry::record::{Key, Kind, LentKey, Stamp, Update};
 use crate::registry::service::Text;
@@ -17,10 +17,8 @@ use crate::wire::msgpack::{Dialect, Reader, Writer};
 
 /// Slots in a block. It divides the range of [`SlotId`].
 const BLOCK_LEN: usize = 256;
-/// Bounds the time per tombstone if IDs have nothing in common.
-const TEMPLATES_SEARCHED: usize = 32;
-/// A block stores this many templates whole, even if they are similar, because each may be used many times.
-const TEMPLATES_MIN: usize = 8;
+/// Added to the offset of a slot whose tombstone was removed.
+const VACANT: u32 = 1 << 31;
 
 /// Numbers the slots consecutively. It wraps around, which is safe because a log is much shorter than its range.
 pub(super) type SlotId = u32;
@@ -68,50 +66,15 @@ pub(super) struct Slot<'a> {
 struct Block {
     /// The offset of each slot in `values`.
     slots: Vec<u32>,
-    /// For each slot, in MessagePack: kind, index of the owner, gap, nanoseconds after `until`, the ID, node (nil for the
-    /// owner), generation and version. An ID is the index of a template, the difference from that template or nil, and the
-    /// digits. The templates lie between the slots.
+    /// For each slot, in MessagePack: kind, index of the owner, gap, nanoseconds after `until`, node (nil for the owner),
+    /// generation and version. The rest of the slot is the [`packed_id`], in [`pieces`].
     values: Vec<u8>,
-    /// The offset of each template in `values`.
-    templates: Vec<u32>,
     owners: Vec<Arc<Owner>>,
     /// When the first slot expires.
     until: u64,
 }
 
 impl Block {
-    fn template(&self, index: usize) -> Option<&[u8]> {
-        Reader::new(&self.values[self.templates[index] as usize..]).bytes().ok()
-    }
-
-    /// Returns its index, or the index of a similar template and the difference from that.
-    fn add_template<'t>(&mut self, template: &'t [u8]) -> (usize, Option<Difference<'t>>) {
-        let indexes = (0..self.templates.len()).rev().take(TEMPLATES_SEARCHED);
-        let recent = indexes.filter_map(|index| Some((index, self.template(index)?)));
-        if let Some((index, _)) = recent.clone().find(|(_, it)| *it == template) {
-            return (index, None);
-        }
-        let differences = recent.map(|(index, base)| (index, Difference::new(base, template)));
-        if self.templates.len() >= TEMPLATES_MIN
-            && let Some((index, difference)) = differences.min_by_key(|(_, it)| it.middle.len())
-            && difference.middle.len() <= template.len() / 2
-        {
-            return (index, Some(difference));
-        }
-        self.templates.push(self.values.len() as u32);
-        Writer::new(&mut self.values, Dialect::Gossip).bytes(template);
-        (self.templates.len() - 1, None)
-    }
-
-    fn read_id(&self, r: &mut Reader<'_>) -> Option<String> {
-        let base = self.template(r.u64().ok()? as usize)?;
-        if r.take_nil() {
-            return packed_id::unpack(base, r.bytes().ok()?);
-        }
-        let (prefix, middle, suffix) = (r.u64().ok()? as usize, r.bytes().ok()?, r.u64().ok()? as usize);
-        packed_id::unpack(&Difference { prefix, middle, suffix }.apply(base)?, r.bytes().ok()?)
-    }
-
     /// Returns its index.
     fn add_owner(&mut self, owner: &Arc<Owner>) -> usize {
         self.owners.iter().rposition(|it| Arc::ptr_eq(it, owner)).unwrap_or_else(|| {
@@ -120,42 +83,45 @@ impl Block {
         })
     }
 
+    /// The values up to the end of a slot, and the slot's offset in them.
+    fn values_through(&self, at: usize) -> (&[u8], usize) {
+        let offset = |slot: &u32| (slot & !VACANT) as usize;
+        (&self.values[..self.slots.get(at + 1).map_or(self.values.len(), offset)], offset(&self.slots[at]))
+    }
+
     /// Also returns a reader for the rest of the slot.
     fn slot(&self, at: usize) -> Option<(Slot<'_>, Reader<'_>)> {
-        let mut r = Reader::new(&self.values[self.slots[at] as usize..]);
-        let (kind, owner) = (Kind::from_u8(r.u8().ok()?), &self.owners[r.u64().ok()? as usize]);
+        let (values, offset) = self.values_through(at);
+        let mut r = Reader::new(&values[offset..]);
+        let kind = Kind::from_u8(r.u8().ok()?).filter(|_| self.slots[at] < VACANT);
+        let owner = &self.owners[r.u64().ok()? as usize];
         let (gap, until) = (r.u64().ok()? as u32, Time::from_nanos(self.until.wrapping_add(r.u64().ok()?)));
         Some((Slot { owner, until, gap, kind }, r))
     }
 
     fn tombstone(&self, at: usize) -> Option<Tombstone<'_>> {
         let (Slot { owner, until, kind, .. }, mut r) = self.slot(at)?;
-        let (kind, id) = (kind?, self.read_id(&mut r)?);
+        let (kind, values) = (kind?, self.values_through(at).0);
         let node = if r.take_nil() { &owner.name } else { r.str().ok()? };
         let stamp =
             Stamp { generation: owner.generation.wrapping_add(r.u64().ok()?), version: r.u64().ok()? };
+        let id = packed_id::unpack(&pieces::read(values, values.len() - r.rest().len())?)?;
         Some(Tombstone { owner: &owner.name, node, kind, id: id.into(), stamp, until })
     }
 
-    fn push(&mut self, tombstone: &Tombstone<'_>, owner: &Arc<Owner>, gap: u32) {
+    fn push(&mut self, tombstone: &Tombstone<'_>, owner: &Arc<Owner>, gap: u32, encoder: &mut Encoder) {
         let (key, Tombstone { stamp, until, .. }) = (tombstone.key(), tombstone);
-        let PackedId { template, digits } = packed_id::pack(key.id);
-        let ((template_index, difference), owner_index) =
-            (self.add_template(&template), self.add_owner(owner));
+        let owner_index = self.add_owner(owner);
         if self.slots.is_empty() {
             self.until = until.as_nanos();
         }
         self.slots.push(self.values.len() as u32);
         let mut w = Writer::new(&mut self.values, Dialect::Gossip);
         w.uint(key.kind as u64).uint(owner_index as u64).uint(gap.into());
-        w.uint(until.as_nanos().wrapping_sub(self.until)).uint(template_index as u64);
-        match difference {
-            Some(it) => w.uint(it.prefix as u64).bytes(it.middle).uint(it.suffix as u64),
-            None => w.nil(),
-        };
-        w.bytes(&digits);
+        w.uint(until.as_nanos().wrapping_sub(self.until));
         let w = if key.node == key.owner { w.nil() } else { w.str(key.node) };
         w.uint(stamp.generation.wrapping_sub(owner.generation)).uint(stamp.version);
+        encoder.append(&mut self.values, &packed_id::pack(key.id));
         if self.slots.len() == BLOCK_LEN {
             // A copy has no spare capacity, which `shrink_to_fit` may leave allocated.
             *self = self.clone();
@@ -163,15 +129,13 @@ impl Block {
     }
 }
 
-/// Replaces the kind of a removed tombstone.
-const VACANT: u8 = 0x7f;
-
 /// A queue of slots, each of which holds a tombstone or is vacant. Clones share their blocks.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Log {
     blocks: VecDeque<Arc<Block>>,
     first: SlotId,
     len: u32,
+    encoder: Encoder,
 }
 
 impl Log {
@@ -184,7 +148,7 @@ impl Log {
 
     #[cfg(test)]
     pub(super) fn packed_bytes(&self) -> usize {
-        self.blocks.iter().map(|it| it.values.len() + 4 * (it.slots.len() + it.templates.len())).sum()
+        self.blocks.iter().map(|it| it.values.len() + 4 * it.slots.len()).sum()
     }
 
     /// The number of slots, including vacant ones.
@@ -236,18 +200,21 @@ impl Log {
 
     pub(super) fn push(&mut self, tombstone: &Tombstone<'_>, owner: &Arc<Owner>, gap: u32) {
         if self.blocks.back().is_none_or(|block| block.slots.len() == BLOCK_LEN) {
+            // The encoder's table would take more memory than it saves in a short log.
+            if self.len() >= BLOCK_LEN {
+                self.encoder.enable_copies();
+            }
             self.blocks.push_back(Arc::default());
         }
         if let Some(block) = self.blocks.back_mut() {
-            Arc::make_mut(block).push(tombstone, owner, gap);
+            Arc::make_mut(block).push(tombstone, owner, gap, &mut self.encoder);
             self.len += 1;
         }
     }
 
     pub(super) fn vacate(&mut self, id: SlotId) {
         if let Some((block, at)) = self.locate(id) {
-            let block = Arc::make_mut(&mut self.blocks[block]);
-            block.values[block.slots[at] as usize] = VACANT;
+            Arc::make_mut(&mut self.blocks[block]).slots[at] |= VACANT;
         }
     }
 

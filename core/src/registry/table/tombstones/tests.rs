@@ -101,37 +101,42 @@ fn a_full_receiver_keeps_its_newest_tombstones() {
 
 #[test]
 fn common_forms_of_ids_take_little_memory() {
-    const COUNT: usize = 2048;
-    // Each `%` is a random character of the alphabet.
+    const INSTANCES: usize = 4096;
+    const HEX: &str = "0123456789abcdef";
+    let words = Vec::from_iter(
+        "checkout payment order inventory search billing shipping ledger fraud media".split(' '),
+    );
+    // `%` is a random character of the alphabet, `$` the name of one of 100 services, and `@` the instance's ID.
     let uuid = "%%%%%%%%-%%%%-%%%%-%%%%-%%%%%%%%%%%%";
-    for (form, alphabet) in [
-        (&*format!("_nomad-task-{uuid}-group-web-web-http"), "0123456789abcdef"),
-        (&*format!("OrderService.Production.{uuid}"), "0123456789ABCDEF"),
-        (
-            "production/checkout-api-%%%%%%%%%%-%%%%%-checkout-api/kubernetes-health-check",
-            "bcdfghjklmnpqrstvwxz2456789",
-        ),
-        ("payment-gateway-worker-%%%%%%%%%%%%%%%%%%%%%%%%%%", "0123456789ABCDEFGHJKMNPQRSTVWXYZ"),
-        ("payment-gateway-worker-10.1.%%.%%:%%%%%", "0123456789"),
+    let nomad = [format!("_nomad-task-{uuid}-group-$-$-http"), format!("_nomad-check-{}", "%".repeat(40))];
+    for (instance, check, alphabet, bytes_max) in [
+        (&*nomad[0], &*nomad[1], HEX, 48),
+        (&*format!("$.Production.{uuid}"), "service:@", "0123456789ABCDEF", 48),
+        ("$-%%%%%%%%%%-%%%%%-$", "production/@/kubernetes-health-check", "bcdfghjklmnpqrstvwxz2456789", 48),
+        ("$-%%%%%%%%%%%%%%%%%%%%%%%%%%", "@-ready", "0123456789ABCDEFGHJKMNPQRSTVWXYZ", 48),
+        ("$-10.1.%%.%%:%%%%%", "service:@:1", "0123456789", 48),
+        // Registrator's IDs name the host too, and here no host repeats.
+        ("ip-10-1-%%-%%:ecs-$-12-$-%%%%%%%%%%%%%%%%%%%%:8080", "service:@", HEX, 56),
     ] {
         let (mut tombstones, mut draws) = (Tombstones::new(SEED), 0..);
-        let mut draw = |it: char| match it {
-            '%' => char::from(
-                alphabet.as_bytes()[hash::mix(SEED, draws.next().unwrap()) as usize % alphabet.len()],
-            ),
-            _ => it,
-        };
+        let mut below = |limit: usize| hash::mix(SEED, draws.next().unwrap()) as usize % limit;
         let mut expected = Vec::new();
-        for number in 0..COUNT {
-            // A check's ID is often that of its instance with a prefix.
-            let id: std::string::String =
-                ["", "service:"][number % 2].chars().chain(form.chars()).map(&mut draw).collect();
-            let key = Key { id: id.into(), ..key(1) };
-            tombstones.insert(key.hash(SEED), key.lent(), Stamp::default(), Time::ZERO);
-            expected.push(Update::Delete(key, Stamp::default()));
+        for _ in 0..INSTANCES {
+            let name = format!("{}-{}-worker", words[below(10)], words[below(10)]);
+            let mut fill = |form: &str| -> std::string::String {
+                let draw =
+                    |it| if it == '%' { alphabet.as_bytes()[below(alphabet.len())].into() } else { it };
+                form.replace('$', &name).chars().map(draw).collect()
+            };
+            let id = fill(instance);
+            for id in [fill(check).replace('@', &id), id] {
+                let key = Key { id: id.into(), ..key(1) };
+                tombstones.insert(key.hash(SEED), key.lent(), Stamp::default(), Time::ZERO);
+                expected.push(Update::Delete(key, Stamp::default()));
+            }
         }
         assert_eq!(sorted(tombstones.snapshot()), sorted(expected));
-        let bytes = tombstones.log.packed_bytes() / COUNT;
-        assert!(bytes <= 48, "{form}: {bytes} bytes each");
+        let bytes = tombstones.log.packed_bytes() / (2 * INSTANCES);
+        assert!(bytes <= bytes_max, "{instance}: {bytes} bytes each");
     }
 }
