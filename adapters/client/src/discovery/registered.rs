@@ -239,10 +239,11 @@ struct Task {
 impl Task {
     async fn run(mut self, mut desired_rx: latest::Receiver<DesiredState>) {
         let mut is_leaving = false;
-        let mut last = Ok(());
+        let (mut last, mut has_sent_removal) = (Ok(()), false);
         while !self.registrar.is_over() {
             if let Some(request) = self.registrar.poll_request(self.clock.now()) {
                 let instance = desired_rx.borrow().instance.clone();
+                has_sent_removal |= request == RegistrationRequest::Remove;
                 last = self.perform(request, &instance).await;
                 self.publish(&last, &desired_rx);
                 continue;
@@ -271,6 +272,11 @@ impl Task {
                     self.publish(&Ok(()), &desired_rx);
                 }
             }
+        }
+        // The registrar considers the record expired, but a ZooKeeper node lasts as long as its session.
+        if self.lease.is_some() && !has_sent_removal {
+            let instance = desired_rx.borrow().instance.clone();
+            last = self.send(RegistrationRequest::Remove, &instance).await;
         }
         let withdrawn = match last {
             Err(Error::Gone | Error::Replaced) => Ok(()),

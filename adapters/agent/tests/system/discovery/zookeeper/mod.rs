@@ -377,3 +377,23 @@ async fn many_registrations_at_once_all_get_through_to_a_slow_server() {
     }
     assert_eq!(open(&server, "/apps").list("web").await.unwrap().available().len(), 600);
 }
+
+#[tokio::test]
+async fn leaving_deletes_a_node_whose_updates_have_failed_for_a_whole_ttl() {
+    needs!(JAVA, ZOOKEEPER, MANY_IPS);
+    let server = Server::alone();
+    let discovery = open(&server, "/apps");
+    let web = |port| Registration::new("web", port).id("web").host("h").ttl(LONG / 2);
+    let registration = discovery.register(web(1)).unwrap();
+    registration.accepted().await.unwrap();
+    server.make_read_only(&server.nodes("/apps")[0]);
+    registration.replace(web(2)).unwrap();
+    let mut status = registration.link();
+    timeout(TIMEOUT + LONG, status.wait_for(|it| matches!(it, RegistrationStatus::Gone(_))))
+        .await
+        .unwrap()
+        .unwrap();
+    assert_eq!(server.nodes("/apps").len(), 1, "the session keeps the node alive");
+    let left = registration.leave().await;
+    assert_eq!((server.nodes("/apps"), left), (Vec::new(), Ok(())));
+}

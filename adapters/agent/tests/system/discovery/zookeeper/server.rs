@@ -117,6 +117,20 @@ impl Server {
         printed.lines().map(str::trim).filter(|line| line.starts_with(path)).map(str::to_owned).collect()
     }
 
+    /// Has the server reject changes to a node's data. Deleting the node needs only a permission on its parent.
+    pub(crate) fn make_read_only(&self, path: &str) {
+        java("java", &["zookeeper"], self.dir.path())
+            .args([
+                "org.apache.zookeeper.ZooKeeperMain",
+                "-server",
+                &self.addr,
+                "setAcl",
+                path,
+                "world:anyone:r",
+            ])
+            .succeeds();
+    }
+
     pub(crate) fn kill(&mut self) {
         self.jvm.kill();
     }
