@@ -196,14 +196,18 @@ impl Kind {
     }
 }
 
-/// The IDs of an instance and its check, in the form that either Nomad or Kubernetes would give them.
+/// The IDs of an instance and its check, in the form that either Nomad or Kubernetes would give them. They contain the
+/// name of one of 100 jobs.
 fn instance_ids() -> (String, String) {
+    const WORDS: &str = "checkout payment order inventory search billing shipping ledger fraud media";
+    let word = || fastrand::choice(Vec::from_iter(WORDS.split(' '))).unwrap_or_default();
+    let job = format!("{}-{}-api", word(), word());
     if fastrand::bool() {
         let check_id = format!("_nomad-check-{:032x}{:08x}", fastrand::u128(..), fastrand::u32(..));
-        return (format!("_nomad-task-{}-group-web-web-http", uuid()), check_id);
+        return (format!("_nomad-task-{}-group-{job}-{job}-http", uuid()), check_id);
     }
     let random = |len| String::from_iter((0..len).map(|_| fastrand::digit(36)));
-    let id = format!("churn-checkout-api-{}-{}-checkout-api", random(10), random(5));
+    let id = format!("churn-{job}-{}-{}-{job}", random(10), random(5));
     let check_id = format!("production/{id}/kubernetes-health-check");
     (id, check_id)
 }
