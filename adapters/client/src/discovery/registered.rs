@@ -273,8 +273,9 @@ impl Task {
                 }
             }
         }
-        // The registrar considers the record expired, but a ZooKeeper node lasts as long as its session.
-        if self.lease.is_some() && !has_sent_removal {
+        // The registrar considers the record expired, but a ZooKeeper node lasts as long as its session. At an agent,
+        // the check has failed by now, and a removal would first make it pass again.
+        if self.lease.is_some() && !has_sent_removal && !self.store.is_agent() {
             let instance = desired_rx.borrow().instance.clone();
             last = self.send(RegistrationRequest::Remove, &instance).await;
         }
