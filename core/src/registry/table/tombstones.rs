@@ -6,7 +6,6 @@ mod pieces;
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 
 use hashbrown::HashTable;
 
@@ -18,6 +17,8 @@ use crate::registry::service::Text;
 
 /// The log is compacted once it has this many vacant slots, plus a quarter of the number of tombstones.
 const VACANT_MIN: usize = 64;
+/// So many neighboring slots are sent together, because their IDs often share text, which the receiver then stores once.
+const RUN_LEN: u32 = 16;
 
 #[derive(Clone, Debug)]
 struct Chain {
@@ -166,13 +167,10 @@ impl Tombstones {
         }
     }
 
-    /// The order is unrelated to age. If it were oldest first, one tombstone that a full receiver had already evicted would
-    /// evict the next one to arrive, and so on, until the receiver had lost its newest ones.
     pub(super) fn snapshot(&self) -> Deletions {
-        let mut order = Vec::with_capacity(self.len());
-        order.extend(self.log.iter().map(|(id, it)| (it.key().hash(self.seed), id)));
-        order.sort_unstable();
-        Deletions { log: self.log.clone(), rest: order.iter().rev().map(|(_, id)| *id).collect() }
+        let mut deletions = Deletions { log: self.log.clone(), step: 0 };
+        deletions.skip_vacant();
+        deletions
     }
 }
 
@@ -186,21 +184,44 @@ fn hasher(log: &Log, seed: u64) -> impl Fn(&SlotId) -> u64 {
 }
 
 /// The tombstones of a table at one moment.
+///
+/// The order is unrelated to age. If it were oldest first, one tombstone that a full receiver had already evicted would evict
+/// the next one to arrive, and so on, until the receiver had lost its newest ones. Runs of slots are therefore listed in the
+/// order of their numbers with the bits reversed, which needs no memory, and each run from its end.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Deletions {
     log: Log,
-    /// The next one is last.
-    rest: Vec<SlotId>,
+    /// The position in that order. Its slot is occupied, unless the list has ended.
+    step: u32,
 }
 
 impl Deletions {
+    /// The number of runs is rounded up, so the slot may lie past the end of the log.
+    fn slot_id(&self) -> Option<SlotId> {
+        let runs = (self.log.len() as u32).div_ceil(RUN_LEN).next_power_of_two();
+        let number = self.step / RUN_LEN;
+        let run = number.reverse_bits().unbounded_shr(u32::BITS - runs.ilog2());
+        (number < runs).then(|| self.log.first().wrapping_add((run + 1) * RUN_LEN - 1 - self.step % RUN_LEN))
+    }
+
+    fn skip_vacant(&mut self) {
+        while self.slot_id().is_some_and(|id| self.log.slot(id).is_none_or(|slot| slot.kind.is_none())) {
+            self.step += 1;
+        }
+    }
+
     pub(crate) fn peek(&self) -> Option<Update> {
-        self.log.update(*self.rest.last()?)
+        self.log.update(self.slot_id()?)
     }
 
     /// Passes over the next deletion. Returns whether there was one.
     pub(crate) fn advance(&mut self) -> bool {
-        self.rest.pop().is_some()
+        let has_next = self.log.len() > 0 && self.slot_id().is_some();
+        if has_next {
+            self.step += 1;
+            self.skip_vacant();
+        }
+        has_next
     }
 }
 
@@ -208,7 +229,9 @@ impl Iterator for Deletions {
     type Item = Update;
 
     fn next(&mut self) -> Option<Update> {
-        self.log.update(self.rest.pop()?)
+        let next = self.peek();
+        self.advance();
+        next
     }
 }
 

@@ -1,4 +1,5 @@
 use std::format;
+use std::vec::Vec;
 
 use quickcheck_macros::quickcheck;
 
@@ -80,20 +81,21 @@ fn tombstones_behave_like_a_list(seed: u64, keys: u16, limit: u16) {
     assert!(tombstones.owners.is_empty() && tombstones.index.capacity() == 0);
 }
 
-#[test]
-fn a_full_receiver_keeps_its_newest_tombstones() {
-    const LIMIT: usize = 1024;
+#[quickcheck]
+fn a_full_receiver_keeps_its_newest_tombstones(limit: u16, lead: u16) {
+    let limit = 4 + usize::from(limit) % 1024;
+    let lead = 1 + u64::from(lead) % (limit as u64 / 4);
     let add = |tombstones: &mut Tombstones, key: &Key| {
         if tombstones.get(key.hash(SEED), key.lent()).is_none() {
             tombstones.insert(key.hash(SEED), key.lent(), Stamp::default(), Time::ZERO);
         }
-        if tombstones.len() > LIMIT {
+        if tombstones.len() > limit {
             tombstones.pop();
         }
     };
     let mut receiver = Tombstones::new(SEED);
-    (0..LIMIT as u64).for_each(|number| add(&mut receiver, &key(number)));
-    let (sent, newest) = (receiver.snapshot(), Vec::from_iter((2000..2010).map(key)));
+    (0..limit as u64).for_each(|number| add(&mut receiver, &key(number)));
+    let (sent, newest) = (receiver.snapshot(), Vec::from_iter((2000..2000 + lead).map(key)));
     newest.iter().for_each(|key| add(&mut receiver, key));
     sent.for_each(|update| add(&mut receiver, update.key()));
     assert!(newest.iter().all(|key| receiver.get(key.hash(SEED), key.lent()).is_some()));
@@ -138,5 +140,15 @@ fn common_forms_of_ids_take_little_memory() {
         assert_eq!(sorted(tombstones.snapshot()), sorted(expected));
         let bytes = tombstones.log.packed_bytes() / (2 * INSTANCES);
         assert!(bytes <= bytes_max, "{instance}: {bytes} bytes each");
+
+        let mut receiver = Tombstones::new(SEED);
+        for update in tombstones.snapshot() {
+            receiver.insert(update.key().hash(SEED), update.key().lent(), update.stamp(), Time::ZERO);
+        }
+        let received = receiver.log.packed_bytes() / (2 * INSTANCES);
+        assert!(
+            received <= bytes * 5 / 4,
+            "{instance}: {received} bytes each after a sync, and {bytes} before"
+        );
     }
 }
