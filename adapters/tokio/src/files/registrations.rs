@@ -190,7 +190,8 @@ impl RegistrationLog {
 
 /// Extends a log to `size` bytes, or up to one empty entry less.
 fn padded(content: &[u8], size: usize) -> Vec<u8> {
-    let mut bytes = content.to_vec();
+    let mut bytes = Vec::with_capacity(size.max(content.len()));
+    bytes.extend_from_slice(content);
     while let Some(room) = size.checked_sub(bytes.len() + PADDING_OVERHEAD).filter(|_| !content.is_empty()) {
         let value = vec![0; room.min(log::VALUE_BYTES_MAX)];
         log::append(&mut bytes, Entry::Put { key: PADDING, value: &value })
