@@ -52,6 +52,16 @@ def serf() -> Iterator[Cell]:
         yield from recorded(f"{command} --serf", "Serf")
 
 
+def churn() -> Iterator[Cell]:
+    # Each kind is a separate command, because all of them together take longer than the timeout.
+    yield from recorded("churn --only instances --consul consul")
+    # Overloaded agents need more memory, by an amount that depends on the machine, so this run has a higher limit.
+    unpaced = recorded("churn 150000 64 1000000 --only instances")
+    yield from (it._replace(row="Replacing instances at full speed: client") for it in unpaced if it.row.endswith(": client"))
+    for kind in ("members", "keys", "sessions", "tokens", "events"):
+        yield from recorded(f"churn --only {kind}")
+
+
 def store() -> Iterator[Cell]:
     cells = recorded("store 2 3 --consul consul --etcd etcd") + recorded("store --delete 50000 --consul consul")
     single = {"on the store host": "Tidings, single host", "through another agent": "Tidings, forwarded to it"}
@@ -151,6 +161,7 @@ TABLES = {
     "serf": Table(serf),
     "consul": Table(lambda: recorded("load 2 --consul consul")),
     "fleet": Table(lambda: recorded("fleet 100 1000 5 10 --consul consul"), "^(registering|per).*memory"),
+    "churn": Table(churn, "^Replacing (?!instances).*afterward"),
     "store": Table(store),
     "watches": Table(lambda: recorded("watches 50 1000"), "with (12500|25000|37500) "),
     "mixed": Table(lambda: recorded("load 10 --mixed --consul consul")),
