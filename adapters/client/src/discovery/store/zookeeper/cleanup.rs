@@ -85,11 +85,19 @@ impl Node {
 pub(super) struct DeleteOnDrop {
     session: Arc<Session>,
     node: Option<Node>,
+    /// If set, the node is spared once it belongs to another registration.
+    registration: Option<u64>,
 }
 
 impl DeleteOnDrop {
     pub(super) fn new(session: &Arc<Session>, node: Node) -> DeleteOnDrop {
-        DeleteOnDrop { session: session.clone(), node: Some(node) }
+        DeleteOnDrop { session: session.clone(), node: Some(node), registration: None }
+    }
+
+    /// Spares the node if a registration other than `registration` has taken it over by the time of the drop.
+    pub(super) fn unless_handed_over(mut self, registration: Option<u64>) -> DeleteOnDrop {
+        self.registration = registration;
+        self
     }
 
     /// Disarms the guard: the node is in use, or does not exist.
@@ -119,6 +127,9 @@ impl DeleteOnDrop {
 impl Drop for DeleteOnDrop {
     fn drop(&mut self) {
         let (Some(node), Ok(runtime)) = (self.node.take(), Handle::try_current()) else { return };
+        if self.registration.is_some_and(|own| self.session.is_handed_over(&node.instance, own)) {
+            return;
+        }
         self.session.forget_node(&node.instance, &node.path);
         let mut pending_deletes = self.session.pending_deletes();
         if !pending_deletes.nodes.contains(&node) {

@@ -117,8 +117,19 @@ impl ZooKeeper {
     /// Whether this program has registered another instance with the same ID since, which has the node now.
     fn is_handed_over(&self, lease: &Lease) -> bool {
         let Some((session, _, path)) = self.leased(lease) else { return false };
-        let registration = lease.as_str().split(' ').nth(2).and_then(|number| number.parse().ok());
-        session.registration(&self.key(path)).is_some_and(|now| Some(now) != registration)
+        Self::registration(lease).is_some_and(|own| session.is_handed_over(&self.key(path), own))
+    }
+
+    fn registration(lease: &Lease) -> Option<u64> {
+        lease.as_str().split(' ').nth(2)?.parse().ok()
+    }
+
+    fn leased_node(&self, lease: &Lease) -> Option<(Arc<Session>, Node)> {
+        let (session, id, path) = self.leased(lease)?;
+        Some((
+            session,
+            Node { session: id, instance: self.key(path), path: path.to_owned(), is_numbered: false },
+        ))
     }
 
     /// The connection of a lease and the path of its node, unless the session has ended.
@@ -168,17 +179,16 @@ impl ZooKeeper {
     }
 
     async fn delete(&self, lease: &Lease) -> Result<(), Error> {
-        let Some((session, id, path)) = self.leased(lease) else { return Ok(()) };
-        let node = Node { session: id, instance: self.key(path), path: path.to_owned(), is_numbered: false };
+        let Some((session, node)) = self.leased_node(lease) else { return Ok(()) };
         // An earlier attempt has timed out. On a slow server, more attempts would only queue up and time out too.
         if node.is_queued(&session) {
             session.link().await?;
             node.dequeued(&session).await;
             return Ok(());
         }
-        let guard = DeleteOnDrop::new(&session, node);
+        let guard = DeleteOnDrop::new(&session, node.clone());
         let link = session.link().await?;
-        guard.delete(&link).await.map_err(|reason| self.servers.error(path, reason))
+        guard.delete(&link).await.map_err(|reason| self.servers.error(&node.path, reason))
     }
 
     /// Creates a node and deletes `replaced` in one transaction. Returns the path.
@@ -220,7 +230,7 @@ impl ZooKeeper {
         let parent = self.path(&instance.service);
         let (key, data) = (format!("{parent}/{}", instance.id), self.layout.write(instance));
         let failed = |reason| self.servers.error(&key, reason);
-        let is_handover = session.registration(&key).is_some_and(|owner| owner != instance.registration);
+        let is_handover = session.is_handed_over(&key, instance.registration);
         let _handover = if is_handover { Some(self.handover.write().await) } else { None };
         // An earlier attempt may have succeeded without an answer.
         let attempt = session.pending_deletes().take(link.id(), &key);
@@ -335,7 +345,11 @@ impl Store for ZooKeeper {
 
     fn remove<'a>(&'a self, lease: &'a Lease) -> Boxed<'a, ()> {
         Box::pin(async {
+            let Some((session, node)) = self.leased_node(lease) else { return Ok(()) };
+            // The caller may time out during the wait, and never try again.
+            let guard = DeleteOnDrop::new(&session, node).unless_handed_over(Self::registration(lease));
             let _no_handover = self.handover.read().await;
+            guard.keep();
             if self.is_handed_over(lease) { Ok(()) } else { self.delete(lease).await }
         })
     }
@@ -412,4 +426,31 @@ fn path(what: &str, path: &str) -> Result<(), Error> {
         )));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpListener;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_removal_that_times_out_behind_a_handover_queues_its_node_unless_that_was_taken_over() {
+        for (owner, is_queued) in [(1, true), (2, false)] {
+            let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+            let url = format!("zookeeper://{}/apps", silent.local_addr().unwrap());
+            let store = ZooKeeper::open(Address::parse(&url).unwrap()).unwrap();
+            let path = format!("/apps/web/{}0000000001", store.layout.node("a").0);
+            let lease = Lease::new(format!("{} 7 1 {path}", TIMEOUT.as_nanos()));
+            let (session, node) = store.leased_node(&lease).unwrap();
+            session.set_node(&node.instance, &path, 1);
+
+            let _handover = store.handover.write().await;
+            let removal = timeout(TIMEOUT, store.remove(&lease));
+            let takeover = async { session.set_node(&node.instance, &path, owner) };
+            assert!(tokio::join!(biased; removal, takeover).0.is_err());
+            assert_eq!(node.is_queued(&session), is_queued, "owner {owner}");
+            assert_eq!(session.node(&node.instance).is_none(), is_queued, "owner {owner}");
+        }
+    }
 }

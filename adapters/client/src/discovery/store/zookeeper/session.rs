@@ -135,8 +135,9 @@ impl Session {
         self.nodes().get(instance).map(|(path, _)| path.clone())
     }
 
-    pub(super) fn registration(&self, instance: &str) -> Option<u64> {
-        self.nodes().get(instance).map(|(_, registration)| *registration)
+    /// Whether the node of an instance belongs to a registration other than `registration`.
+    pub(super) fn is_handed_over(&self, instance: &str, registration: u64) -> bool {
+        self.nodes().get(instance).is_some_and(|(_, owner)| *owner != registration)
     }
 
     pub(super) fn set_node(&self, instance: &str, path: &str, registration: u64) {
