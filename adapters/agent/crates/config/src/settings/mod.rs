@@ -173,8 +173,8 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
         "rpc_addr" => Text(rpc_addr), "Address to listen on for RPC: host:port, unix:///PATH or off",
             flag("rpc-addr", "addr"), default("127.0.0.1:7373");
         "rpc_auth" => Text(rpc_auth),
-            "Secret that RPC clients must send. You can change the secret with a reload, but removing it requires a \
-             restart";
+            "Secret that RPC clients must send. You can change the secret with a reload. Without ACLs, removing it \
+             requires a restart";
         "rpc_socket_mode" => Text(control.rpc_socket_mode),
             "File permissions of the RPC and HTTP Unix sockets, in octal",
             default("0600");
