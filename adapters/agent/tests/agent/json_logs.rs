@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use serde_json::Value;
 
 use crate::support::wait::{TIMEOUT, until};
-use crate::support::{Agent, Command, PROGRAM, needs, own_addr};
+use crate::support::{Agent, Command, PROGRAM, Process, needs, own_addr, shell};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
@@ -122,4 +122,48 @@ fn on_a_terminal_the_banner_names_only_tidings() {
     let printed = script.env("TIDINGS", PROGRAM).env("SHELL", "/bin/sh").run().stdout;
     assert!(printed.contains("==> Tidings agent running!") && !printed.contains("Serf"), "{printed}");
     assert!(printed.contains(&format!("Version: 'Tidings {VERSION}")), "{printed}");
+}
+
+/// Starts an agent on a terminal, through a relative path that needs quotes, and waits for its first log lines.
+fn start_on_a_terminal(dir: &std::path::Path, flags: &str) -> Process {
+    std::os::unix::fs::symlink(PROGRAM, dir.join("my tidings")).unwrap();
+    let addrs = ["bind", "rpc-addr", "http-addr", "dns-addr"].map(|flag| format!("-{flag}={}", own_addr()));
+    let agent = format!("exec './my tidings' agent -node=alpha {} {flags}", addrs.join(" "));
+    let script = Command::new("script").args(["-qfc", &agent, "/dev/null"]).env("SHELL", "/bin/sh");
+    let process = script.dir(dir).spawn();
+    process.wait_for("EventMemberJoin", 1);
+    process
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs the `script` of util-linux")]
+fn on_a_terminal_a_dev_agent_suggests_commands_that_work_from_any_directory() {
+    needs!(SCRIPT, DIG);
+    let dir = tempfile::tempdir().unwrap();
+    let agent = start_on_a_terminal(dir.path(), "-dev -domain=example");
+    let printed = agent.printed();
+    assert!(printed.contains("agent: Tidings agent starting") && !printed.contains("Serf"), "{printed}");
+    let lines = printed.lines().map(str::trim).skip_while(|line| !line.starts_with("==> Try"));
+    let commands: Vec<_> = lines.skip(1).take_while(|line| !line.is_empty()).collect();
+    let expected = ["alpha", "Registered service: web", "127.", "members"];
+    assert_eq!(commands.len(), expected.len(), "{printed}");
+    for (command, expected) in commands.into_iter().zip(expected) {
+        let output = shell(command).dir("/").merged().succeeds().stdout;
+        assert!(output.contains(expected), "{command}: {output}");
+    }
+    agent.stop("TERM");
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs the `script` of util-linux")]
+fn scripts_get_no_suggestions_and_a_log_file_keeps_the_line_that_they_wait_for() {
+    needs!(SCRIPT);
+    let piped = Agent::named("alpha").arg("-dev").start();
+    piped.wait_for("agent: Serf agent starting", 1);
+    assert!(!piped.printed().contains("==> Try"), "{}", piped.printed());
+
+    let dir = tempfile::tempdir().unwrap();
+    let agent = start_on_a_terminal(dir.path(), "-log-file=agent.log");
+    let printed = agent.stop("TERM").stdout;
+    assert!(printed.contains("agent: Serf agent starting") && !printed.contains("==> Try"), "{printed}");
 }

@@ -17,16 +17,10 @@ pub mod init;
 pub mod setup;
 
 use tidings_agent_command::terminal::Failure;
+use tidings_agent_runtime::util::flag_syntax::shell_word;
 
 pub use self::bundle::fuzz;
 
 fn error(message: impl std::fmt::Display) -> Failure {
     Failure::because("Error", message)
-}
-
-/// Quotes a word for a POSIX shell, if it needs that.
-fn shell_word(word: impl std::fmt::Display) -> String {
-    let word = word.to_string();
-    let is_plain = word.chars().all(|c| c.is_ascii_alphanumeric() || "/.,_-:".contains(c));
-    if is_plain { word } else { format!("'{}'", word.replace('\'', r"'\''")) }
 }

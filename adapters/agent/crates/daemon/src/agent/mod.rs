@@ -106,7 +106,10 @@ impl Agent {
     pub async fn start_on(is_embedded: bool, config: &AgentConfig, log: Log) -> Result<Agent, StartError> {
         version::set_commit(COMMIT);
         config.check_core().map_err(StartError::Settings)?;
-        log.info("agent", format_args!("Serf agent starting"));
+        // The agent's command words this line by where its output goes.
+        if is_embedded {
+            log.info("agent", format_args!("Serf agent starting"));
+        }
         let mut core = config.core.clone();
         let mut options = Options::default();
         options.bind = Some(config.bind);

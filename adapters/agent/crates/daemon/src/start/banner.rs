@@ -2,9 +2,11 @@
 
 use std::io::IsTerminal as _;
 use std::net::SocketAddr;
+use std::path::{self, PathBuf};
 
-use tidings_agent_config::{AgentConfig, HttpConfig};
-use tidings_agent_runtime::log::{Console, Format, Level};
+use tidings_agent_config::{AgentConfig, HttpConfig, Settings};
+use tidings_agent_runtime::log::{Console, Format, Level, Log};
+use tidings_agent_runtime::util::flag_syntax::shell_word;
 use tidings_agent_runtime::util::quote::EscapedText;
 use tidings_agent_runtime::version;
 use tidings_agent_web::Endpoint;
@@ -12,9 +14,57 @@ use tidings_agent_web::Endpoint;
 use super::address::reachable;
 use crate::agent::Agent;
 
+/// Where commands look for the HTTP API.
+const DEFAULT_HTTP_ADDR: &str = "127.0.0.1:8500";
+
 /// Whether to print Serf's headlines. Scripts written for Serf or for earlier releases wait for them in captured output.
 fn keeps_serf_lines(console: &Console) -> bool {
     console.format() == Format::Text && !std::io::stdout().is_terminal()
+}
+
+fn is_read_by_a_person(console: &Console) -> bool {
+    console.format() == Format::Text && std::io::stdout().is_terminal()
+}
+
+/// Writes the first line of the log. It keeps Serf's wording if a script could wait for it in syslog or a log file.
+pub(super) fn log_start(console: &Console, log: &Log, settings: &Settings, config: &AgentConfig) {
+    let is_copied = config.syslog.is_some() || !settings.log_file.is_empty();
+    let name = if is_read_by_a_person(console) && !is_copied { "Tidings" } else { "Serf" };
+    log.info("agent", format_args!("{name} agent starting"));
+}
+
+/// Prints commands that work with a `-dev` agent as they are.
+pub(super) fn suggest_commands(console: &Console, settings: &Settings, config: &AgentConfig, agent: &Agent) {
+    // In Consul mode, the program may have Consul's commands. With ACLs, the commands would need a token.
+    let is_plain_dev = settings.dev && !settings.consul.is_on && config.registry.access.tokens.is_none();
+    if !is_plain_dev || !is_read_by_a_person(console) {
+        return;
+    }
+    let endpoints = agent.http().map(|server| server.endpoints()).unwrap_or_default();
+    let Some(http) = endpoints.iter().filter(|it| !it.is_https()).find_map(Endpoint::tcp_addr) else {
+        return;
+    };
+    let (program, http) = (program(), reachable(http).to_string());
+    let flag =
+        if http == DEFAULT_HTTP_ADDR { String::new() } else { format!(" -http-addr={}", shell_word(http)) };
+    console.plain("");
+    console.headline("Try these commands in another terminal:");
+    console.detail(&format!("{program} members{flag}"));
+    console.detail(&format!("{program} register{flag} -name=web -port=80"));
+    if let Some(dns) = agent.dns().and_then(|dns| dns.addrs().first().copied()).map(reachable) {
+        let name = shell_word(format_args!("web.service.{}", config.registry.domain));
+        console.detail(&format!("dig @{} -p {} +short {name}", dns.ip(), dns.port()));
+    }
+    console.detail(&format!("{program} help"));
+}
+
+/// How to run this program from any directory. After `cargo run`, it is not on the `PATH`.
+fn program() -> String {
+    let mut program = std::env::args_os().next().map_or_else(|| "tidings".into(), PathBuf::from);
+    if program.components().count() > 1 {
+        program = path::absolute(&program).unwrap_or(program);
+    }
+    shell_word(EscapedText(&program.to_string_lossy()))
 }
 
 pub(super) fn starting(console: &Console) {

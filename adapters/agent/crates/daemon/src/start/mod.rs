@@ -206,6 +206,7 @@ async fn start_and_run(flags: &Flags, settings: Settings, outputs: &Outputs) -> 
         () = address::prepare_network(&mut config, console) => {}
         _ = termination(&mut signals) => return Ok(signals::exit_status()),
     }
+    banner::log_start(console, &log, &settings, &config);
     let agent = match Agent::start_on(false, &config, log.clone()).await {
         Ok(agent) => agent,
         Err(error) => {
@@ -255,6 +256,7 @@ async fn start_and_run(flags: &Flags, settings: Settings, outputs: &Outputs) -> 
         }
     };
     task::spawn(supervisor::notify_when_ready(agent.control().clone()));
+    banner::suggest_commands(console, &settings, &config, &agent);
     console.plain("");
     console.headline("Log data will now stream in as it occurs:");
     console.plain("");

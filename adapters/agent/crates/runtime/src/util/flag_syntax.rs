@@ -104,3 +104,10 @@ pub fn is_named_consul() -> bool {
 pub fn is_consul_command() -> bool {
     std::env::args_os().nth(1).is_some_and(|word| word == "consul")
 }
+
+/// Quotes a word for a POSIX shell, if it needs that.
+pub fn shell_word(word: impl std::fmt::Display) -> String {
+    let word = word.to_string();
+    let is_plain = word.chars().all(|c| c.is_ascii_alphanumeric() || "/.,_-:".contains(c));
+    if is_plain { word } else { format!("'{}'", word.replace('\'', r"'\''")) }
+}
