@@ -156,14 +156,19 @@ fn on_a_terminal_a_dev_agent_suggests_commands_that_work_from_any_directory() {
 
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs the `script` of util-linux")]
-fn scripts_get_no_suggestions_and_a_log_file_keeps_the_line_that_they_wait_for() {
+fn scripts_get_no_suggestions_and_a_log_file_keeps_the_lines_that_they_wait_for() {
     needs!(SCRIPT);
     let piped = Agent::named("alpha").arg("-dev").start();
     piped.wait_for("agent: Serf agent starting", 1);
     assert!(!piped.printed().contains("==> Try"), "{}", piped.printed());
 
     let dir = tempfile::tempdir().unwrap();
-    let agent = start_on_a_terminal(dir.path(), "-log-file=agent.log");
-    let printed = agent.stop("TERM").stdout;
-    assert!(printed.contains("agent: Serf agent starting") && !printed.contains("==> Try"), "{printed}");
+    start_on_a_terminal(dir.path(), "-dev -log-file=agent.log").stop("TERM");
+    let paths = std::fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().path());
+    let logs = paths.filter(|path| path.extension().is_some_and(|it| it == "log"));
+    let logged: String = logs.map(|path| std::fs::read_to_string(path).unwrap()).collect();
+    for line in ["==> Serf agent running!", "agent: Serf agent starting"] {
+        assert!(logged.contains(line), "{line}: {logged}");
+    }
+    assert!(!logged.contains("==> Try"), "{logged}");
 }

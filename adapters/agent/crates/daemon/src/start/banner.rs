@@ -14,22 +14,20 @@ use tidings_agent_web::Endpoint;
 use super::address::reachable;
 use crate::agent::Agent;
 
-/// Where commands look for the HTTP API.
-const DEFAULT_HTTP_ADDR: &str = "127.0.0.1:8500";
-
 /// Whether to print Serf's headlines. Scripts written for Serf or for earlier releases wait for them in captured output.
 fn keeps_serf_lines(console: &Console) -> bool {
-    console.format() == Format::Text && !std::io::stdout().is_terminal()
+    console.format() == Format::Text && !is_read_by_a_person(console)
 }
 
+/// Whether the output is text that goes to a terminal, and not to a log file as well.
 fn is_read_by_a_person(console: &Console) -> bool {
-    console.format() == Format::Text && std::io::stdout().is_terminal()
+    let has_log_file = console.file_problem().is_some();
+    console.format() == Format::Text && std::io::stdout().is_terminal() && !has_log_file
 }
 
-/// Writes the first line of the log. It keeps Serf's wording if a script could wait for it in syslog or a log file.
-pub(super) fn log_start(console: &Console, log: &Log, settings: &Settings, config: &AgentConfig) {
-    let is_copied = config.syslog.is_some() || !settings.log_file.is_empty();
-    let name = if is_read_by_a_person(console) && !is_copied { "Tidings" } else { "Serf" };
+/// Writes the first line of the log. Unlike the banner, it also goes to syslog, where a script could wait for it.
+pub(super) fn log_start(console: &Console, log: &Log, config: &AgentConfig) {
+    let name = if is_read_by_a_person(console) && config.syslog.is_none() { "Tidings" } else { "Serf" };
     log.info("agent", format_args!("{name} agent starting"));
 }
 
@@ -44,13 +42,12 @@ pub(super) fn suggest_commands(console: &Console, settings: &Settings, config: &
     let Some(http) = endpoints.iter().filter(|it| !it.is_https()).find_map(Endpoint::tcp_addr) else {
         return;
     };
-    let (program, http) = (program(), reachable(http).to_string());
-    let flag =
-        if http == DEFAULT_HTTP_ADDR { String::new() } else { format!(" -http-addr={}", shell_word(http)) };
+    // Even the default address is spelled out. Without it, a command may use RPC, a variable or an installed agent.
+    let (program, flag) = (program(), format!("-http-addr={}", shell_word(reachable(http))));
     console.plain("");
     console.headline("Try these commands in another terminal:");
-    console.detail(&format!("{program} members{flag}"));
-    console.detail(&format!("{program} register{flag} -name=web -port=80"));
+    console.detail(&format!("{program} members {flag}"));
+    console.detail(&format!("{program} register {flag} -name=web -port=80"));
     if let Some(dns) = agent.dns().and_then(|dns| dns.addrs().first().copied()).map(reachable) {
         let name = shell_word(format_args!("web.service.{}", config.registry.domain));
         console.detail(&format!("dig @{} -p {} +short {name}", dns.ip(), dns.port()));

@@ -206,7 +206,7 @@ async fn start_and_run(flags: &Flags, settings: Settings, outputs: &Outputs) -> 
         () = address::prepare_network(&mut config, console) => {}
         _ = termination(&mut signals) => return Ok(signals::exit_status()),
     }
-    banner::log_start(console, &log, &settings, &config);
+    banner::log_start(console, &log, &config);
     let agent = match Agent::start_on(false, &config, log.clone()).await {
         Ok(agent) => agent,
         Err(error) => {
