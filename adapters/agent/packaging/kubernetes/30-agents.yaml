@@ -56,7 +56,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: tidings
-          image: tidings:0.6.0
+          image: tidings:0.7.0
           args:
             - agent
             - -node=$(NODE_NAME)

@@ -25,6 +25,10 @@ pub type Connection = Box<dyn Bytes>;
 
 /// The cryptography provider.
 #[must_use]
+#[allow(
+    deprecated,
+    reason = "`ring` lacks post-quantum key exchange, but aws-lc-rs triples a TLS client's build time and doubles its size"
+)]
 pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }

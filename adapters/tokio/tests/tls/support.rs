@@ -8,6 +8,7 @@ use std::time::Duration;
 use rcgen::{BasicConstraints, Certificate, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use tidings_core::{Config, Event, Status};
+use tidings_net::tls::provider;
 use tidings_tokio::{Error, Events, Handle, Notice, Options, SpawnError, Tls};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
@@ -100,7 +101,10 @@ impl Ca {
     ) -> io::Result<client::TlsStream<TcpStream>> {
         let mut roots = RootCertStore::empty();
         roots.add(self.0.der().clone()).unwrap();
-        let builder = ClientConfig::builder().with_root_certificates(roots);
+        let builder = ClientConfig::builder_with_provider(provider())
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_root_certificates(roots);
         let config = match identity {
             Some((certificate, key)) => {
                 builder.with_client_auth_cert(vec![certificate.into()], key.into()).unwrap()
@@ -123,8 +127,11 @@ pub(super) async fn accept(
     listener: &TcpListener,
     (certificate, key): Identity,
 ) -> io::Result<(u8, server::TlsStream<TcpStream>)> {
-    let config =
-        ServerConfig::builder().with_no_client_auth().with_single_cert(vec![certificate.into()], key.into());
+    let config = ServerConfig::builder_with_provider(provider())
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_no_client_auth()
+        .with_single_cert(vec![certificate.into()], key.into());
     let (socket, _) = soon(listener.accept()).await?;
     let mut tls = TlsAcceptor::from(Arc::new(config.unwrap())).accept(socket).await?;
     let mut hello = [0; 19];
