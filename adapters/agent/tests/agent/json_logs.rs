@@ -148,10 +148,19 @@ fn on_a_terminal_a_dev_agent_suggests_commands_that_work_from_any_directory() {
     let expected = ["alpha", "Registered service: web", "127.", "members"];
     assert_eq!(commands.len(), expected.len(), "{printed}");
     for (command, expected) in commands.into_iter().zip(expected) {
-        let output = shell(command).dir("/").merged().succeeds().stdout;
+        let output = shell(command).env("CONSUL_HTTP_SSL", "true").dir("/").merged().succeeds().stdout;
         assert!(output.contains(expected), "{command}: {output}");
     }
     agent.stop("TERM");
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs the `script` of util-linux")]
+fn an_agent_that_requires_a_token_suggests_no_commands() {
+    needs!(SCRIPT);
+    let dir = tempfile::tempdir().unwrap();
+    let printed = start_on_a_terminal(dir.path(), "-dev -http-token=secretsecretsecret").stop("TERM").stdout;
+    assert!(printed.contains("==> Tidings agent running!") && !printed.contains("==> Try"), "{printed}");
 }
 
 #[test]

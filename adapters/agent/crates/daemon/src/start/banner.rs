@@ -33,9 +33,9 @@ pub(super) fn log_start(console: &Console, log: &Log, config: &AgentConfig) {
 
 /// Prints commands that work with a `-dev` agent as they are.
 pub(super) fn suggest_commands(console: &Console, settings: &Settings, config: &AgentConfig, agent: &Agent) {
-    // In Consul mode, the program may have Consul's commands. With ACLs, the commands would need a token.
-    let is_plain_dev = settings.dev && !settings.consul.is_on && config.registry.access.tokens.is_none();
-    if !is_plain_dev || !is_read_by_a_person(console) {
+    let needs_token = config.registry.access.tokens.is_some() || !settings.http_token.is_empty();
+    // In Consul mode, the program may have Consul's commands.
+    if !settings.dev || settings.consul.is_on || needs_token || !is_read_by_a_person(console) {
         return;
     }
     let endpoints = agent.http().map(|server| server.endpoints()).unwrap_or_default();
@@ -43,7 +43,9 @@ pub(super) fn suggest_commands(console: &Console, settings: &Settings, config: &
         return;
     };
     // Even the default address is spelled out. Without it, a command may use RPC, a variable or an installed agent.
-    let (program, flag) = (program(), format!("-http-addr={}", shell_word(reachable(http))));
+    // The scheme overrides `CONSUL_HTTP_SSL`.
+    let flag = format!("-http-addr={}", shell_word(format_args!("http://{}", reachable(http))));
+    let program = program();
     console.plain("");
     console.headline("Try these commands in another terminal:");
     console.detail(&format!("{program} members {flag}"));
