@@ -94,12 +94,17 @@ fn params(common_name: &str, days: u32) -> CertificateParams {
     params
 }
 
+/// A key on the P-256 curve, like Consul's. rcgen's default curve depends on its version.
+fn new_key() -> Result<KeyPair, rcgen::Error> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+}
+
 impl NewCa {
     /// # Errors
     /// A name is invalid.
     pub fn create(self) -> Result<Issued, IssueError> {
         self.permitted.iter().try_for_each(|name| check_name(name.trim_start_matches('.')).map(drop))?;
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         let suffix: String = key.der_bytes().iter().rev().take(8).map(|byte| format!("{byte:02x}")).collect();
         let mut params = params(&self.common_name.unwrap_or(format!("Tidings Agent CA {suffix}")), self.days);
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -172,7 +177,7 @@ impl NewCertificate {
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages.extend(self.is_for_agent.then_some(ExtendedKeyUsagePurpose::ServerAuth));
         params.extended_key_usages.push(ExtendedKeyUsagePurpose::ClientAuth);
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         let certificate = params.signed_by(&key, &issuer()?)?;
         Ok((certificate.der().clone(), Issued { certificate: certificate.pem(), key: key.serialize_pem() }))
     }
