@@ -277,7 +277,7 @@ fn an_auth_method_that_could_bind_a_skipped_role_is_not_imported() {
         .ok()
         .json();
     consul.put("/v1/acl/role", json!({"Name": "no-secrets", "Policies": [{"Name": "p"}]})).send().ok();
-    let key = rcgen::KeyPair::generate().unwrap().public_key_pem();
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap().public_key_pem();
     for (name, bound) in
         [("exact", "No-Secrets"), ("template", "no-${value.a}"), ("unrelated", "ci-${value.a}")]
     {
