@@ -202,7 +202,7 @@ impl Response {
 
     /// Adds a header; an invalid one is omitted.
     pub fn with(mut self, name: &'static str, value: impl ToString) -> Self {
-        if let Ok(value) = HeaderValue::try_from(value.to_string()) {
+        if let Ok(value) = HeaderValue::try_from(value.to_string().into_bytes()) {
             self.headers.push((HeaderName::from_static(name), value));
         }
         self

@@ -47,7 +47,8 @@ impl Rules {
         let line = |(name, value): (&String, &String)| {
             let wrong = |what: &str| format!("Invalid http_config.response_headers: '{name}': {what}");
             let name = HeaderName::try_from(name).map_err(|_| wrong("not a valid header name"))?;
-            let value = HeaderValue::try_from(value).map_err(|_| wrong("not a valid header value"))?;
+            let value =
+                HeaderValue::from_bytes(value.as_bytes()).map_err(|_| wrong("not a valid header value"))?;
             Ok::<_, String>((name, value))
         };
         let network = |text: &String| {

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::{agent_with, reload};
 use crate::support::wait::poll;
-use crate::support::{Agent, assert_contains, tidings};
+use crate::support::{Agent, Http as _, assert_contains, tidings};
 
 /// A command line that appends the index and the input of each run to a file.
 fn recorder(file: &str) -> String {
@@ -113,6 +113,19 @@ fn a_prefix_that_acls_hide_is_reported() {
     inputs(&agent, "hidden", "null");
     agent.wait_for("ACLs hide all keys from the watch of /v1/kv/hidden", 1);
     assert_eq!(agent.printed().matches("ACLs hide all keys").count(), 1);
+}
+
+#[test]
+fn tokens_and_response_headers_need_not_be_ascii() {
+    let token = "pässwört-of-the-operator";
+    let agent = agent_with(&json!({
+        "http_addr": "127.0.0.1:0", "http_token": token,
+        "http_config": { "response_headers": { "X-Site": "Zürich" } },
+        "watches": [recorded("watched", json!({ "type": "key", "key": "city", "token": token }))],
+    }));
+    agent.command("kv put city Bern").env("TIDINGS_HTTP_TOKEN", token).succeeds();
+    inputs(&agent, "watched", "city");
+    assert_eq!(agent.get("/v1/kv/city").token(token).send().ok().header("x-site"), Some("Zürich"));
 }
 
 #[test]

@@ -258,6 +258,13 @@ async fn what_an_agent_refuses_is_reported_without_the_token() {
     }
 }
 
+#[tokio::test]
+async fn a_token_need_not_be_ascii() {
+    let agent = Agent::named("alpha").flags("-http-token=pässwört").start_in_process().await;
+    let discovery = Discovery::open(&format!("consul://{}?token=p%C3%A4ssw%C3%B6rt", agent.http())).unwrap();
+    assert_eq!(ports(&discovery, "web").await, [0; 0]);
+}
+
 #[test]
 fn invalid_urls_of_agents_are_explained() {
     for (url, expected) in [

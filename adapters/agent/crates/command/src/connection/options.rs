@@ -214,7 +214,7 @@ impl CommonOptions {
         if let Some(name) = self.flag_or_variable(SERVER_NAME_VARIABLES, terminal) {
             client = client.with_server_name(&name);
         }
-        match token.map(|token| HeaderValue::from_str(&token)) {
+        match token.map(|token| HeaderValue::from_bytes(token.as_bytes())) {
             None => Ok(client),
             Some(Ok(token)) => Ok(client.with_header(TOKEN_HEADER, token)),
             Some(Err(_)) => Err(Failure::Line(

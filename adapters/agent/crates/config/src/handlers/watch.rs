@@ -142,7 +142,7 @@ fn headers(fields: Fields) -> Option<HeaderMap> {
 
 /// A header value that `Debug` hides.
 fn secret(text: &str) -> Option<HeaderValue> {
-    let mut value = HeaderValue::from_str(text).ok()?;
+    let mut value = HeaderValue::from_bytes(text.as_bytes()).ok()?;
     value.set_sensitive(true);
     Some(value)
 }

@@ -92,7 +92,7 @@ impl AgentPool {
         let identity = cert.zip(key).map(|(cert, key)| (cert.into(), key.into()));
         let security = is_secure.then_some(Security { ca, identity });
         let token = address.take("token");
-        let shown = token.as_deref().map(HeaderValue::from_str).transpose();
+        let shown = token.as_deref().map(|token| HeaderValue::from_bytes(token.as_bytes())).transpose();
         let shown = shown.map_err(|_| wrong("URL has a token that contains invalid characters"))?;
         let addrs: Vec<String> =
             address.hosts.iter().map(|host| with_port(host)).collect::<Result<_, _>>()?;
