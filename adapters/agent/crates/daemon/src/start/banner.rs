@@ -21,8 +21,7 @@ fn keeps_serf_lines(console: &Console) -> bool {
 
 /// Whether the output is text that goes to a terminal, and not to a log file as well.
 fn is_read_by_a_person(console: &Console) -> bool {
-    let has_log_file = console.file_problem().is_some();
-    console.format() == Format::Text && std::io::stdout().is_terminal() && !has_log_file
+    console.format() == Format::Text && std::io::stdout().is_terminal() && !console.has_log_file()
 }
 
 /// Writes the first line of the log. Unlike the banner, it also goes to syslog, where a script could wait for it.

@@ -70,6 +70,11 @@ impl Console {
     }
 
     #[doc(hidden)]
+    pub fn has_log_file(&self) -> bool {
+        self.0.file.get().is_some()
+    }
+
+    #[doc(hidden)]
     pub fn file_problem(&self) -> Option<&LogFileProblem> {
         self.0.file.get().map(|(_, problem)| problem)
     }
