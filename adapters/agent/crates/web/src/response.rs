@@ -257,3 +257,19 @@ impl<T> ReadMetadata<T> {
         ReadMetadata { body, index: 0, last_contact: 0, known_leader: true, consistency_level }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_header_may_have_any_text_except_control_characters() {
+        for (text, is_kept) in
+            [("web", true), ("caf\u{e9} \u{6771}\u{4eac}", true), ("a\r\nb: c", false), ("\0", false)]
+        {
+            let headers = Response::done().with(WARNING, text).headers;
+            let value = headers.first().map(|(_, value)| value.as_bytes());
+            assert_eq!(value, is_kept.then_some(text.as_bytes()), "{text:?}");
+        }
+    }
+}
