@@ -322,7 +322,8 @@ impl RaftLogStorage<Types> for LogStore {
         self.sync().await?;
         self.write(Item::Vote(*vote));
         self.sync().await?;
-        *lock(&self.election_end) = Instant::now() + 2 * started.elapsed();
+        // The limit keeps a suspended process or a stalled disk from blocking elections for long afterward.
+        *lock(&self.election_end) = Instant::now() + 2 * started.elapsed().min(2 * SYNC_TIMEOUT);
         Ok(())
     }
 

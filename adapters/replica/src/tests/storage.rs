@@ -1,11 +1,13 @@
-//! The library's own test suites, run against our storage and our runtime.
+//! Tests of our storage and our runtime, mostly the library's own suites.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::StorageError;
+use openraft::storage::RaftLogStorage as _;
 use openraft::testing::log::{StoreBuilder, Suite};
 use openraft_rt::AsyncRuntime as _;
 use tidings_core::store::{Change, Store};
@@ -18,7 +20,7 @@ use crate::machine::Machine;
 use crate::runtime::Runtime;
 use crate::snapshot::{Progress, Snapshot};
 use crate::status::{Advert, Cluster};
-use crate::types::Types;
+use crate::types::{Types, Vote};
 
 /// A host that has only a disk, in memory.
 #[derive(Default)]
@@ -119,4 +121,15 @@ fn the_storage_passes_the_suite_of_the_library() {
 #[test]
 fn the_runtime_passes_the_suite_of_the_library() {
     openraft_rt::testing::Suite::<Runtime>::test_all();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_suspension_while_saving_a_vote_delays_elections_by_at_most_40_s() {
+    let ((), mut log, _) = Builder.build().await.unwrap();
+    let vote = Vote::new(1, 1);
+    let (saved, ()) = tokio::join!(log.save_vote(&vote), tokio::time::advance(Duration::from_secs(3600)));
+    saved.unwrap();
+    assert!(log.is_election_running());
+    tokio::time::advance(Duration::from_secs(40)).await;
+    assert!(!log.is_election_running());
 }

@@ -20,6 +20,8 @@ use super::connection::{Connection, Done};
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause after reading the files, as a multiple of the time it took. This limits the work that wrong keys can cause.
 const PAUSE_FACTOR: u32 = 9;
+/// Maximum length of that pause. Otherwise, one read that hung would lock out a new key for nine times as long.
+const PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// Why a connection may send commands.
 pub(super) enum Admission {
@@ -79,8 +81,8 @@ impl ConfiguredKey {
             let reader = std::thread::Builder::new().spawn(move || {
                 std::thread::sleep(last.pause_until.saturating_duration_since(Instant::now()));
                 let (started, key) = (Instant::now(), read());
-                *last =
-                    LastRead { key, started, pause_until: Instant::now() + started.elapsed() * PAUSE_FACTOR };
+                let pause = PAUSE_MAX.min(started.elapsed() * PAUSE_FACTOR);
+                *last = LastRead { key, started, pause_until: Instant::now() + pause };
             });
             if reader.is_err() {
                 return false;
@@ -171,5 +173,26 @@ impl Connection<'_> {
                 self.end();
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicBool, Ordering};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_new_key_is_found_in_time_after_a_slow_read() {
+        let has_read = AtomicBool::new(false);
+        let configured = ConfiguredKey::new(Arc::new(move || {
+            if has_read.swap(true, Ordering::Relaxed) {
+                return Some("new".to_owned());
+            }
+            std::thread::sleep(Duration::from_secs(1));
+            None
+        }));
+        assert!(!configured.is("new").await);
+        assert_eq!(timeout(READ_TIMEOUT, configured.is("new")).await, Ok(true));
     }
 }

@@ -14,6 +14,8 @@ mod saved;
 mod servers;
 mod state;
 mod strays;
+#[cfg(test)]
+mod tests;
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock};
@@ -54,6 +56,8 @@ pub const FAILOVER_TIME: Duration = Duration::from_secs(2);
 /// An update reads a property of every member. It is followed by a pause this many times as long as it took, which bounds
 /// its share of the CPU in a large cluster.
 const PAUSE_FACTOR: u32 = 20;
+/// Maximum length of that pause. An update seems to take very long if the process is suspended in the middle of it.
+const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// Interval at which an agent that has not found the store checks whether its catalog is complete.
 const STARTING_POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -377,7 +381,7 @@ impl StoreTracker {
                 context.catalog.catch_up().await;
                 let begun = Instant::now();
                 let valid_for = self.update(context);
-                tokio::time::sleep(begun.elapsed() * PAUSE_FACTOR).await;
+                tokio::time::sleep(PAUSE_MAX.min(begun.elapsed() * PAUSE_FACTOR)).await;
                 task::select! {
                     () = self.0.outdated.notified() => {}
                     () = context.servers.changed.notified() => {}
