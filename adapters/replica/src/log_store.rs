@@ -21,6 +21,8 @@ use crate::types::{
 
 /// A disk that takes longer for one batch counts as failed.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(10);
+/// A disk that rewrites the log more slowly, in bytes per second, counts as failed.
+const REWRITE_RATE_MIN: u64 = 1 << 20;
 /// The commit position is saved with the next entries, or else after the log has been idle for this long.
 const COMMIT_SAVE_DELAY: Duration = Duration::from_secs(1);
 /// A leader's first marker is among this many entries at the start of its term.
@@ -228,7 +230,9 @@ impl Writer {
         let replica = self.replica;
         let bytes = offload(&*self.host, move || journals[0].encode(replica)).await?;
         let len = bytes.len() as u64;
-        self.host.replace(File::Log, vec![bytes.into()]).await?;
+        // Both the file and its directory are synced.
+        let limit = 2 * SYNC_TIMEOUT + Duration::from_secs(len / REWRITE_RATE_MIN);
+        sync_within(limit, self.host.replace(File::Log, vec![bytes.into()])).await?;
         self.file_len.store(len, Ordering::Relaxed);
         Ok(())
     }
@@ -258,18 +262,19 @@ impl Writer {
             let batch = encode_batch(self.replica, self.file_len.load(Ordering::Relaxed), &items);
             self.file_len.fetch_add(batch.len() as u64, Ordering::Relaxed);
             let started = Instant::now();
-            timeout(SYNC_TIMEOUT, self.host.append(batch.into())).await.map_err(|_| {
-                io::Error::other(format!(
-                    "syncing {} took more than {} s",
-                    File::Log.name(),
-                    SYNC_TIMEOUT.as_secs()
-                ))
-            })??;
+            sync_within(SYNC_TIMEOUT, self.host.append(batch.into())).await?;
             lock(&self.syncs).record(started.elapsed());
         }
         done.into_iter().for_each(Done::notify);
         Ok(rest)
     }
+}
+
+/// A write that times out may still finish. That is safe, because the [`Host`] runs later operations on the log after it.
+async fn sync_within(limit: Duration, write: impl Future<Output = io::Result<()>>) -> io::Result<()> {
+    timeout(limit, write).await.map_err(|_| {
+        io::Error::other(format!("syncing {} took more than {} s", File::Log.name(), limit.as_secs()))
+    })?
 }
 
 impl RaftLogReader<Types> for LogStore {

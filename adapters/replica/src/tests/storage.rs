@@ -24,7 +24,10 @@ use crate::types::{Types, Vote};
 
 /// A host that has only a disk, in memory.
 #[derive(Default)]
-struct Files(Mutex<BTreeMap<File, Vec<u8>>>);
+struct Files {
+    contents: Mutex<BTreeMap<File, Vec<u8>>>,
+    replace_time: Option<Duration>,
+}
 
 impl Host for Files {
     fn call<'a>(&'a self, _: &'a str, _: Lane, _: Bytes) -> BoxFuture<'a, io::Result<Bytes>> {
@@ -32,17 +35,22 @@ impl Host for Files {
     }
 
     fn read(&self, file: File) -> BoxFuture<'_, io::Result<Option<Bytes>>> {
-        Box::pin(async move { Ok(lock(&self.0).get(&file).cloned().map(Bytes::from)) })
+        Box::pin(async move { Ok(lock(&self.contents).get(&file).cloned().map(Bytes::from)) })
     }
 
     fn append(&self, bytes: Bytes) -> BoxFuture<'_, io::Result<()>> {
-        lock(&self.0).entry(File::Log).or_default().extend(bytes);
+        lock(&self.contents).entry(File::Log).or_default().extend(bytes);
         Box::pin(async { Ok(()) })
     }
 
     fn replace(&self, file: File, parts: Vec<Bytes>) -> BoxFuture<'_, io::Result<()>> {
-        lock(&self.0).insert(file, parts.concat());
-        Box::pin(async { Ok(()) })
+        lock(&self.contents).insert(file, parts.concat());
+        Box::pin(async {
+            if let Some(time) = self.replace_time {
+                tokio::time::sleep(time).await;
+            }
+            Ok(())
+        })
     }
 
     fn reuse_log(&self, _: u64) -> BoxFuture<'_, io::Result<()>> {
@@ -54,7 +62,7 @@ impl Host for Files {
     }
 
     fn clear(&self, _: Keep) -> BoxFuture<'_, io::Result<()>> {
-        lock(&self.0).clear();
+        lock(&self.contents).clear();
         Box::pin(async { Ok(()) })
     }
 
@@ -132,4 +140,18 @@ async fn a_suspension_while_saving_a_vote_delays_elections_by_at_most_40_s() {
     assert!(log.is_election_running());
     tokio::time::advance(Duration::from_secs(40)).await;
     assert!(!log.is_election_running());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rewrite_of_the_log_that_hangs_stops_the_writer() {
+    for (seconds, error) in [(19, None), (21, Some("syncing replica.log took more than 20 s"))] {
+        let host = Files { replace_time: Some(Duration::from_secs(seconds)), ..Files::default() };
+        let (log, writer) = LogStore::new(Arc::new(host), 1, Journal::default(), None);
+        let stopped = tokio::select! {
+            biased;
+            error = writer.run() => Some(error.to_string()),
+            synced = log.sync() => synced.map(|()| None).unwrap(),
+        };
+        assert_eq!(stopped.as_deref(), error);
+    }
 }
