@@ -71,6 +71,8 @@ pub(crate) struct Peer {
     pub(crate) accusations: u8,
     /// Whether it has pinged this node since the last probe that it did not answer, and before that: a bit each.
     pinged: u8,
+    /// Whether it has pinged this node over TCP.
+    pub(crate) connects: bool,
     last: Time,
 }
 
@@ -138,6 +140,13 @@ impl TroubleLog {
         {
             // A ping from a member that still answers is no evidence about later failures.
             peer.pinged |= u8::from(!peer.history.is_direct());
+        }
+    }
+
+    /// A member has pinged this node over TCP.
+    pub(crate) fn on_stream_ping(&mut self, member: &str) {
+        if let Some(peer) = self.0.as_mut().and_then(|entries| entries.peers.get_mut(member)) {
+            peer.connects = true;
         }
     }
 

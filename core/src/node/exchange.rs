@@ -309,6 +309,7 @@ impl Node {
             registry.on_reached(self.cx.now, self.cluster.members.local.addr);
         }
         ping_back(&mut self.cx, &self.cluster.members, &mut self.cluster.transport, ping);
+        self.cx.trouble_log.on_stream_ping(ping.source.node);
         self.swim.on_stream_ping(&mut self.cx, &mut self.cluster, ping.source.node);
         let (payload, mut message) =
             (stream_ack_payload(&self.cx, &self.cluster.members, ping.source.node), Vec::new());

@@ -155,6 +155,8 @@ pub struct Peer {
     pub never: u8,
     /// Number of times the peer claimed that the reporting member had failed.
     pub accusations: u8,
+    /// Whether the peer has pinged the reporting member over TCP since their trouble began.
+    pub(crate) connects: bool,
 }
 
 /// The outcome of a TCP ping to a member.
@@ -353,7 +355,7 @@ impl Refused {
 }
 
 impl Peer {
-    const FIELDS: [&'static str; 12] = [
+    const FIELDS: [&'static str; 13] = [
         "member",
         "tries",
         "small",
@@ -366,6 +368,7 @@ impl Peer {
         "by stream",
         "never",
         "accusations",
+        "connects",
     ];
 
     fn write<B: BufMut>(&self, w: &mut Writer<'_, B>) {
@@ -375,6 +378,7 @@ impl Peer {
         for count in [self.late, self.by_helper, self.by_stream, self.never, self.accusations] {
             w.uint(count.into());
         }
+        w.uint(self.connects.into());
     }
 
     fn read(r: &mut Reader<'_>) -> Result<Self, Malformed> {
@@ -392,7 +396,8 @@ impl Peer {
                 8 => this.by_helper = r.u8()?,
                 9 => this.by_stream = r.u8()?,
                 10 => this.never = r.u8()?,
-                _ => this.accusations = r.u8()?,
+                11 => this.accusations = r.u8()?,
+                _ => this.connects = r.bool()?,
             }
             Ok(())
         })?;

@@ -199,7 +199,7 @@ fn peers(cx: &Context, probe: &DiagnosticProbe) -> Vec<Peer> {
         let mut peer = Peer { member: short_hash(name.as_bytes()), ..Peer::default() };
         if let Some(known) = cx.trouble_log.peer(name) {
             peer.heard = known.is_pinging();
-            peer.accusations = known.accusations;
+            (peer.accusations, peer.connects) = (known.accusations, known.connects);
             let count = |answered| known.history.count(answered);
             (peer.late, peer.by_helper) = (count(ProbeOutcome::Late), count(ProbeOutcome::ByHelper));
             (peer.by_stream, peer.never) = (count(ProbeOutcome::ByStream), count(ProbeOutcome::Never));

@@ -155,10 +155,14 @@ fn is_v6_at_fault(analysis: &Analysis<'_>, failed: &[&Report<'_>]) -> bool {
     let is_v6 = |who: usize| ip(analysis, who).is_ipv6();
     let is_connected = |it: &&Report<'_>| it.peer.stream == StreamTrial::Answered;
     let connected: BTreeSet<usize> = failed.iter().copied().filter(is_connected).map(|it| it.about).collect();
+    let connecting: BTreeSet<usize> =
+        failed.iter().filter(|it| it.peer.connects).map(|it| it.about).collect();
     let has_both = |who: usize| match analysis.by_member.get(&who) {
         Some(report) => !report.network.lacks_ipv4 && !report.network.lacks_ipv6,
-        // Nothing from the other side reaches this member. To stay alive, it must connect with that side's version.
-        None => analysis.member(who).status == Status::Alive && !connected.contains(&who),
+        None if connected.contains(&who) => false,
+        // Nothing from the other side reaches this member, so that side considers it failed until it connects and
+        // refutes. To connect, it needs that side's version.
+        None => connecting.contains(&who) || analysis.member(who).status == Status::Alive,
     };
     let involved = ends(failed);
     let [v4_can_switch, v6_can_switch] = [false, true].map(|v6| {

@@ -108,4 +108,10 @@ fn both_sides_blame_the_dual_stack_clients_of_an_ipv6_only_server() {
         network.wait_for_findings(client, "on the client", &[found]);
         network.wait_for_findings("a", "on the server", &[found]);
     }
+    // The server cannot reach its clients, so it considers them failed most of the time.
+    poll_within(LONG_TIMEOUT, || {
+        let failed = network.command("a", "members").arg("-status=failed").succeeds().stdout;
+        if failed.lines().count() == 2 { Ok(()) } else { Err(failed) }
+    });
+    assert_eq!(network.findings("a").unwrap(), ["address-family b c"]);
 }

@@ -93,7 +93,7 @@ impl Network {
     }
 
     /// A `tidings` command that talks to the default address on a host.
-    fn command(&self, host: &str, line: &str) -> Command {
+    pub(crate) fn command(&self, host: &str, line: &str) -> Command {
         tidings(line).on(&self.host(host)).timeout(LONG_TIMEOUT)
     }
 
@@ -140,7 +140,7 @@ impl Network {
     }
 
     /// The findings by member, without those that a busy machine causes.
-    fn findings(&self, queried: &str) -> Result<Vec<String>, String> {
+    pub(crate) fn findings(&self, queried: &str) -> Result<Vec<String>, String> {
         let output = self.command(queried, "doctor -format=json").run();
         let printed: Value =
             serde_json::from_str(&output.stdout).map_err(|error| format!("{error}: {output:?}"))?;

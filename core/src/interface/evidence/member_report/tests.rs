@@ -21,6 +21,7 @@ fn sample(peers: usize) -> MemberReport {
         by_stream: 3,
         never: 2,
         accusations: 200,
+        connects: n.is_multiple_of(3),
     };
     let refused = |why| Refused {
         source: if why == Mismatch::Key { "[fe80::1]:7946" } else { "10.0.0.9:0" }.parse().unwrap(),

@@ -49,6 +49,15 @@ fn dual_stack_clients_of_an_ipv6_only_server_are_at_fault_however_many_they_are(
 }
 
 #[test]
+fn clients_that_the_server_considers_failed_are_at_fault_if_they_ping_it_over_tcp() {
+    let fail = |scenario: Scenario, who| scenario.member(who, |it| it.status = Status::Failed);
+    let failed = || (1..4).fold(clients_of(0, 4), fail);
+    failed().reports(|_, _, peer| peer.connects = true).assert_findings(&[("address-family", "bcd")]);
+    // They may have only IPv4.
+    failed().assert_findings(&[("address-family", "a")]);
+}
+
+#[test]
 fn of_two_members_the_one_that_can_connect_is_at_fault() {
     // The client's gossip socket has only IPv4, because it knows its seeds by name.
     clients_of(1, 2).edit_report(0, lacks_ipv6).assert_findings(&[("address-family", "a")]);
