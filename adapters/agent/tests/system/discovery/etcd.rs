@@ -3,6 +3,8 @@
 //! `etcdctl` blocks the test's thread, for seconds on a busy machine. Tests that poll with it need a worker thread, or the
 //! client would miss its renewals and responses in the meantime.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use serde_json::Value;
@@ -11,6 +13,7 @@ use tidings_client::discovery::{Discovery, Error, Event, Registration, Registrat
 use tokio::time::timeout;
 
 use crate::discovery::suite::{self, Place, Trouble};
+use crate::discovery::throttle::throttled;
 use crate::etcd::certificates::Certificates;
 use crate::support::etcd::{Etcd, leader};
 use crate::support::needs;
@@ -76,6 +79,23 @@ impl Place for Alone {
 async fn etcd_is_a_store() {
     needs!(ETCD, ETCDCTL);
     suite::all(Alone(Etcd::alone(&[]))).await;
+}
+
+#[tokio::test]
+async fn many_registrations_that_end_at_once_are_all_removed_from_a_slow_etcd() {
+    needs!(ETCD, ETCDCTL);
+    let (etcd, is_slow) = (Etcd::alone(&[]), Arc::new(AtomicBool::new(false)));
+    let proxy = throttled(etcd.client.to_string(), Duration::ZERO, is_slow.clone()).await;
+    let discovery = Discovery::open(&format!("etcd://{proxy}")).unwrap();
+    let web = |n| Registration::new("web", 80).id(format!("web{n}")).host("h").ttl(LONG * 3);
+    let registrations: Vec<_> = (0..200).map(|n| discovery.register(web(n)).unwrap()).collect();
+    for registration in &registrations {
+        timeout(TIMEOUT, registration.accepted()).await.unwrap().unwrap();
+    }
+    is_slow.store(true, Ordering::Relaxed);
+    let leaves: tokio::task::JoinSet<_> = registrations.into_iter().map(|it| it.leave()).collect();
+    timeout(2 * TIMEOUT, leaves.join_all()).await.unwrap().into_iter().for_each(Result::unwrap);
+    assert_eq!(etcd.command(&["get", "--prefix", "--keys-only", "/discovery/"]).succeeds().stdout, "");
 }
 
 /// An etcd that requires certificates and passwords, and whose tokens last for two seconds.

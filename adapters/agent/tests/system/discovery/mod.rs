@@ -6,4 +6,5 @@ mod member;
 mod memory;
 mod process;
 mod suite;
+mod throttle;
 mod zookeeper;

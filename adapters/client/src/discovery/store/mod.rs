@@ -12,6 +12,7 @@ mod exhibitor;
 pub mod member;
 pub mod memory;
 pub(super) mod record;
+mod turns;
 #[cfg(feature = "zookeeper")]
 #[allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "it needs a real server")]
 pub(super) mod zookeeper;

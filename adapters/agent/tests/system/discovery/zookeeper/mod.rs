@@ -10,12 +10,12 @@ use std::time::Duration;
 use tempfile::TempDir;
 use tidings_client::discovery::{Discovery, Error, Registration, RegistrationStatus};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
 
 use self::server::{Server, ZOOKEEPER, has_jar, java};
 use crate::discovery::suite::{self, Place, Trouble};
+use crate::discovery::throttle::throttled;
 use crate::support::needs::Need;
 use crate::support::wait::{TIMEOUT, until_async};
 use crate::support::{Process, needs, own_addr};
@@ -315,36 +315,6 @@ async fn a_server_without_the_others_confirms_no_leader() {
     servers[1..].iter().for_each(|server| server.signal("STOP"));
     // The one that is left does not know yet, and would answer whatever needs no others.
     timeout(TIMEOUT, leader.lost()).await.unwrap();
-}
-
-/// Copies a stream, and pauses for `time_per_byte` after each byte.
-async fn copy_slowly(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, time_per_byte: impl Fn() -> Duration) {
-    let mut chunk = [0; 100];
-    while let Ok(len @ 1..) = from.read(&mut chunk).await
-        && to.write_all(&chunk[..len]).await.is_ok()
-    {
-        let pause = time_per_byte() * len as u32;
-        if !pause.is_zero() {
-            sleep(pause).await;
-        }
-    }
-}
-
-/// A proxy that takes `request_time` for each byte of a request. While `has_slow_responses` is set, it also passes on only
-/// about 1 kB of responses per second.
-async fn throttled(server: String, request_time: Duration, has_slow_responses: Arc<AtomicBool>) -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let addr = listener.local_addr().unwrap();
-    tokio::spawn(async move {
-        let response_time = || Duration::from_millis(has_slow_responses.load(Ordering::Relaxed).into());
-        while let Ok((client, _)) = listener.accept().await {
-            let (requests, to_client) = client.into_split();
-            let (responses, to_server) = TcpStream::connect(&server).await.unwrap().into_split();
-            tokio::spawn(copy_slowly(requests, to_server, move || request_time));
-            copy_slowly(responses, to_client, response_time).await;
-        }
-    });
-    addr.to_string()
 }
 
 #[tokio::test]

@@ -125,6 +125,11 @@ impl AgentPool {
         &self.addrs[self.current()]
     }
 
+    /// The URL of the agent in use, for errors.
+    pub(super) fn current_url(&self) -> String {
+        self.url(self.current())
+    }
+
     fn current(&self) -> usize {
         self.current.load(Ordering::Relaxed) % self.addrs.len()
     }

@@ -5,6 +5,8 @@ mod hosts;
 pub(crate) mod instance_key;
 mod records;
 mod semaphore;
+#[cfg(test)]
+mod tests;
 pub(super) mod transport;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,6 +23,7 @@ pub(crate) use self::elections::Lock;
 use self::hosts::{AgentPool, AgentResponse};
 use self::instance_key::InstanceKey;
 use self::transport::Transport;
+use super::turns::Turns;
 use super::{Boxed, Elections, Lease, Store, Version};
 use crate::consul::{self, Check, HealthEntry, Node, Service};
 use crate::discovery::address::Address;
@@ -32,6 +35,8 @@ use crate::discovery::instance::Instance;
 const PLAIN: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 /// Concurrent requests about instances. Agents limit a client to 200 connections.
 const LANES: usize = 64;
+/// Maximum concurrent registrations and removals.
+const WRITES_MAX: usize = 16;
 /// Error texts that mark a failure as transient, not as a refusal.
 const TRANSIENT_ERRORS: [&str; 4] =
     ["cluster leader", "rpc error", "No known Consul servers", "not be written to disk"];
@@ -49,6 +54,7 @@ pub(crate) struct Agent {
     lock: Lock,
     /// Serialises requests per instance ID, so that no other registration takes an ID between check and write.
     lanes: [tokio::sync::Mutex<()>; LANES],
+    writes: Turns,
     /// Prefixed IDs of instances whose own ID was taken. They stay prefixed, or the instance would appear twice.
     moved: Mutex<BTreeSet<String>>,
     /// Sessions that hold their lock.
@@ -80,6 +86,7 @@ impl Agent {
             prefix,
             lock: Lock { holders: 1, session: String::new() },
             lanes: std::array::from_fn(|_| tokio::sync::Mutex::default()),
+            writes: Turns::new(WRITES_MAX),
             moved: Mutex::default(),
             leading: Mutex::default(),
         }
@@ -243,7 +250,10 @@ pub fn lock_with_transport(
 
 impl Store for Agent {
     fn put<'a>(&'a self, instance: &'a Instance, ttl: Duration) -> Boxed<'a, Lease> {
-        Box::pin(self.register(instance, ttl))
+        Box::pin(async move {
+            let _turn = self.writes.take(&self.hosts.current_url(), Some(ttl)).await?;
+            self.register(instance, ttl).await
+        })
     }
 
     fn keep<'a>(&'a self, lease: &'a Lease) -> Boxed<'a, ()> {
@@ -257,6 +267,7 @@ impl Store for Agent {
     fn remove<'a>(&'a self, lease: &'a Lease) -> Boxed<'a, ()> {
         Box::pin(async {
             let instance_key = InstanceKey::parse(lease.as_str())?;
+            let _turn = self.writes.take(&self.hosts.current_url(), None).await?;
             let _lane = self.lane(&instance_key.id).await;
             self.withdraw(&instance_key).await
         })

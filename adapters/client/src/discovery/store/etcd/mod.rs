@@ -26,6 +26,7 @@ use tidings_net::etcd::{Client, EtcdConfig, EtcdError, EtcdSettings, RetryPolicy
 use tokio::time::{sleep, timeout};
 
 use self::layout::Layout;
+use super::turns::Turns;
 use super::{Boxed, Elections, Lease, Store, Version};
 use crate::discovery::address::Address;
 use crate::discovery::error::Error;
@@ -38,9 +39,8 @@ const WAIT: Duration = Duration::from_secs(55);
 /// Pause after a member has ended a watch.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// Maximum concurrent writes of instances. Without a limit, many registrations on a busy host would all advance at the
-/// same slow pace, time out together, and start over.
-const WRITES_MAX: usize = 32;
+/// Maximum concurrent registrations and removals.
+const WRITES_MAX: usize = 16;
 
 /// Instances and elections in etcd.
 pub(crate) struct Etcd {
@@ -50,7 +50,7 @@ pub(crate) struct Etcd {
     url: String,
     /// `host:port` of the first member.
     first: String,
-    writes: tokio::sync::Semaphore,
+    writes: Turns,
 }
 
 impl Etcd {
@@ -83,13 +83,7 @@ impl Etcd {
         let mut config = EtcdConfig::new("", &settings).map_err(Error::Invalid)?;
         config.patience = REQUEST_TIMEOUT;
         let first = config.endpoints[0].clone();
-        Ok(Etcd {
-            client: Client::new(config, |_| {}),
-            layout,
-            url,
-            first,
-            writes: tokio::sync::Semaphore::new(WRITES_MAX),
-        })
+        Ok(Etcd { client: Client::new(config, |_| {}), layout, url, first, writes: Turns::new(WRITES_MAX) })
     }
 
     /// Converts an etcd error, and adds advice.
@@ -207,7 +201,7 @@ fn parts(lease: &Lease) -> Result<(i64, &str), Error> {
 impl Store for Etcd {
     fn put<'a>(&'a self, instance: &'a Instance, ttl: Duration) -> Boxed<'a, Lease> {
         Box::pin(async move {
-            let _permit = self.writes.acquire().await;
+            let _turn = self.writes.take(&self.url, Some(ttl)).await?;
             // Each attempt uses the same lease: a delayed write must not look like another program's.
             let lease = self.grant(instance.registration, ttl).await?;
             let (key, value) = self.layout.write(instance);
@@ -224,7 +218,15 @@ impl Store for Etcd {
     }
 
     fn remove<'a>(&'a self, lease: &'a Lease) -> Boxed<'a, ()> {
-        Box::pin(async { self.end(parts(lease)?.0).await })
+        Box::pin(async {
+            let _turn = self.writes.take(&self.url, None).await?;
+            let (id, _) = parts(lease)?;
+            if self.writes.are_all_taken() {
+                // The burst itself makes the responses slow, and hedging would multiply it.
+                return self.client.revoke(id).await.map_err(|error| self.error(error));
+            }
+            self.end(id).await
+        })
     }
 
     fn read<'a>(&'a self, service: &'a str, after: Option<Version>) -> Boxed<'a, (Vec<Instance>, Version)> {

@@ -14,8 +14,8 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use tokio::sync::{RwLock, Semaphore};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::sync::RwLock;
+use tokio::time::{Instant, timeout_at};
 use zookeeper_client::{Acl, Acls, AuthId, CreateMode, Error as Reason, MultiWriteResult, Permission};
 
 use self::children::Children;
@@ -24,6 +24,7 @@ use self::layout::Layout;
 use self::servers::Servers;
 pub(super) use self::servers::with_port;
 use self::session::{ServerConnection, Session};
+use super::turns::Turns;
 use super::{Boxed, Elections, Lease, Store, Version};
 use crate::discovery::address::Address;
 use crate::discovery::error::Error;
@@ -35,12 +36,8 @@ const WAIT: Duration = Duration::from_secs(55);
 const TIMEOUT: Duration = Duration::from_secs(15);
 /// Attempts at a write that conflicts with other clients.
 const ATTEMPTS: usize = 5;
-/// Maximum concurrent writes of instances. A write that times out has to be looked for and repeated or deleted, so without
-/// a limit, many registrations would keep a slow server too busy to answer any of them in time.
+/// Maximum concurrent writes of instances. A write that times out has to be looked for and repeated or deleted.
 const WRITES_MAX: usize = 16;
-/// The longest wait for a turn to write: half of the time that a registration allows for its request. That time is
-/// 4 s, or a third of a shorter TTL.
-const TURN_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// A ZooKeeper of version 3.5.3 or newer.
 pub(crate) struct ZooKeeper {
@@ -57,7 +54,7 @@ pub(crate) struct ZooKeeper {
     /// Held exclusively while a registration takes over the node of an older one, and shared during removals. Otherwise the
     /// older registration could delete the node before the response to the takeover arrives.
     handover: RwLock<()>,
-    writes: Semaphore,
+    writes: Turns,
 }
 
 impl ZooKeeper {
@@ -84,7 +81,7 @@ impl ZooKeeper {
         }
         let servers = Arc::new(Servers::of(&address)?);
         let (sessions, watched) = (Mutex::default(), Mutex::default());
-        let (handover, writes) = (RwLock::default(), Semaphore::new(WRITES_MAX));
+        let (handover, writes) = (RwLock::default(), Turns::new(WRITES_MAX));
         Ok(ZooKeeper { servers, layout, prefix, acls, sessions, watched, handover, writes })
     }
 
@@ -222,10 +219,7 @@ impl ZooKeeper {
     async fn write(&self, instance: &Instance, ttl: Duration) -> Result<Lease, Error> {
         let session = self.session(ttl);
         let link = session.link().await?;
-        // A write that got its turn later would time out while the server works on it.
-        let turn = timeout(TURN_WAIT_MAX.min(ttl / 6), self.writes.acquire()).await;
-        let _turn =
-            turn.map_err(|_| self.servers.unreachable("it is still busy with earlier registrations"))?;
+        let _turn = self.writes.take(&self.servers.name, Some(ttl)).await?;
         let lease = |path: &str| Self::lease(ttl, &link, instance.registration, path);
         let parent = self.path(&instance.service);
         let (key, data) = (format!("{parent}/{}", instance.id), self.layout.write(instance));
@@ -431,6 +425,8 @@ fn path(what: &str, path: &str) -> Result<(), Error> {
 #[cfg(test)]
 mod tests {
     use std::net::TcpListener;
+
+    use tokio::time::timeout;
 
     use super::*;
 

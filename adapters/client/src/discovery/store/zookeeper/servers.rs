@@ -27,7 +27,7 @@ const DATA_USUAL: usize = 4 << 10;
 pub(super) struct Servers {
     source: Source,
     /// As in the URL, without secrets.
-    name: String,
+    pub(super) name: String,
     /// `user:password`
     login: Option<String>,
 }
