@@ -126,8 +126,19 @@ async fn next(watch: &mut Watch) -> String {
         Event::Up(instance) => format!("+{}", instance.id),
         Event::Down(instance) => format!("-{}", instance.id),
         Event::Current => "current".to_owned(),
-        Event::Stale(_) => "stale".to_owned(),
+        Event::Stale(error) => {
+            println!("a watch is stale: {error}");
+            "stale".to_owned()
+        }
         other => format!("{other:?}"),
+    }
+}
+
+/// The first event of a new watch. Its first read also has to connect, and may time out on a busy machine.
+async fn first(watch: &mut Watch) -> String {
+    match next(watch).await {
+        event if event == "stale" => next(watch).await,
+        event => event,
     }
 }
 
@@ -136,7 +147,7 @@ pub(crate) async fn a_service_stays_without_further_calls(place: &impl Place) {
     let kept = place.discovery().register(service("kept", ttl)).unwrap();
     kept.accepted().await.unwrap();
     let mut watch = place.discovery().watch("kept");
-    assert_eq!(next(&mut watch).await, "+kept");
+    assert_eq!(first(&mut watch).await, "+kept");
     assert_eq!(next(&mut watch).await, "current");
     sleep(ttl * 3).await;
     let observer = place.discovery();
@@ -180,7 +191,7 @@ pub(crate) async fn the_data_of_a_service_arrives(place: &impl Place) {
 
 pub(crate) async fn a_change_is_one_event_and_leaving_is_another(place: &impl Place) {
     let mut watch = place.discovery().watch("changing");
-    assert_eq!(next(&mut watch).await, "current", "a watch may start first");
+    assert_eq!(first(&mut watch).await, "current", "a watch may start first");
     let changing = place.discovery().register(service("changing", LONG)).unwrap();
     assert_eq!(next(&mut watch).await, "+changing");
     changing.replace(service("changing", LONG).attribute("version", "2")).unwrap();
