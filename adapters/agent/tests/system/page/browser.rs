@@ -3,13 +3,14 @@
 use std::io::BufReader;
 use std::net::SocketAddr;
 use std::sync::{Condvar, Mutex};
+use std::thread::available_parallelism;
 
 use serde_json::{Value, json};
 
 use crate::support::wait::poll;
 use crate::support::{Command, Http as _, Process, Response, own_port};
 
-/// More browsers at once would starve the tests that run beside them.
+/// The limit is also one browser per core. More would starve the tests that run beside them.
 const BROWSERS_MAX: usize = 4;
 
 static OPEN: Mutex<usize> = Mutex::new(0);
@@ -20,7 +21,8 @@ struct Permit;
 
 impl Permit {
     fn acquire() -> Permit {
-        *CLOSED.wait_while(OPEN.lock().unwrap(), |open| *open >= BROWSERS_MAX).unwrap() += 1;
+        let limit = available_parallelism().map_or(1, |cores| BROWSERS_MAX.min(cores.get()));
+        *CLOSED.wait_while(OPEN.lock().unwrap(), |open| *open >= limit).unwrap() += 1;
         Permit
     }
 }
