@@ -21,8 +21,6 @@ use crate::types::{
 
 /// A disk that takes longer for one batch counts as failed.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(10);
-/// A disk that rewrites the log more slowly, in bytes per second, counts as failed.
-const REWRITE_RATE_MIN: u64 = 1 << 20;
 /// The commit position is saved with the next entries, or else after the log has been idle for this long.
 const COMMIT_SAVE_DELAY: Duration = Duration::from_secs(1);
 /// A leader's first marker is among this many entries at the start of its term.
@@ -230,9 +228,15 @@ impl Writer {
         let replica = self.replica;
         let bytes = offload(&*self.host, move || journals[0].encode(replica)).await?;
         let len = bytes.len() as u64;
-        // Both the file and its directory are synced.
-        let limit = 2 * SYNC_TIMEOUT + Duration::from_secs(len / REWRITE_RATE_MIN);
-        sync_within(limit, self.host.replace(File::Log, vec![bytes.into()])).await?;
+        let replace = self.host.replace(File::Log, vec![bytes.into()]);
+        if self.file_len.load(Ordering::Relaxed) == 0 {
+            // The replica is still starting, so nobody depends on it. A restart would only repeat this write.
+            replace.await?;
+        } else {
+            // This allows as much time as appending the same bytes would get, plus a sync of the directory.
+            let syncs = u32::try_from(len.div_ceil(BATCH_BYTES_MAX as u64) + 1).unwrap_or(u32::MAX);
+            sync_within(SYNC_TIMEOUT * syncs, replace).await?;
+        }
         self.file_len.store(len, Ordering::Relaxed);
         Ok(())
     }

@@ -20,7 +20,7 @@ use crate::machine::Machine;
 use crate::runtime::Runtime;
 use crate::snapshot::{Progress, Snapshot};
 use crate::status::{Advert, Cluster};
-use crate::types::{Types, Vote};
+use crate::types::{LogId, Types, Vote};
 
 /// A host that has only a disk, in memory.
 #[derive(Default)]
@@ -142,16 +142,27 @@ async fn a_suspension_while_saving_a_vote_delays_elections_by_at_most_40_s() {
     assert!(!log.is_election_running());
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_rewrite_of_the_log_that_hangs_stops_the_writer() {
-    for (seconds, error) in [(19, None), (21, Some("syncing replica.log took more than 20 s"))] {
-        let host = Files { replace_time: Some(Duration::from_secs(seconds)), ..Files::default() };
-        let (log, writer) = LogStore::new(Arc::new(host), 1, Journal::default(), None);
-        let stopped = tokio::select! {
-            biased;
-            error = writer.run() => Some(error.to_string()),
-            synced = log.sync() => synced.map(|()| None).unwrap(),
-        };
-        assert_eq!(stopped.as_deref(), error);
+/// Starts a log, and optionally compacts it. Returns the error that stopped its writer, if any.
+async fn rewrite_slowly(seconds: u64, compacts: bool) -> Option<String> {
+    let host = Files { replace_time: Some(Duration::from_secs(seconds)), ..Files::default() };
+    let (mut log, writer) = LogStore::new(Arc::new(host), 1, Journal::default(), None);
+    if compacts {
+        log.purge(LogId::new_term_index(1, 1)).await.unwrap();
     }
+    tokio::select! {
+        biased;
+        error = writer.run() => Some(error.to_string()),
+        synced = log.sync() => synced.map(|()| None).unwrap(),
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_compaction_of_the_log_that_hangs_stops_the_writer() {
+    assert_eq!(rewrite_slowly(19, true).await, None);
+    assert_eq!(rewrite_slowly(21, true).await.as_deref(), Some("syncing replica.log took more than 20 s"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replica_starts_however_slow_its_disk_is() {
+    assert_eq!(rewrite_slowly(3600, false).await, None);
 }
