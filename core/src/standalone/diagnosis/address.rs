@@ -132,10 +132,18 @@ fn families(analysis: &mut Analysis<'_>) {
         "UDP traffic fails between members that use {wrong} ({few}) and members that use {right} \
         ({many})."
     );
+    // Without their reports, it is only a guess that these members are the ones that should switch.
+    let is_guess = odd.iter().all(|who| !analysis.by_member.contains_key(who));
+    let otherwise = if is_guess {
+        format!(" If you intend to use {wrong}, switch {many} to {wrong} instead.")
+    } else {
+        String::new()
+    };
     let advice = format!(
-        "Switch {few} to {right} (-bind, -advertise). Alternatively, give every host both an IPv4 and an IPv6 \
-         address and make the agents listen on both (-bind=[::])."
+        "Switch {few} to {right} (-bind, -advertise).{otherwise} Alternatively, give every host both an IPv4 and an \
+         IPv6 address and make the agents listen on both (-bind=[::])."
     );
+    analysis.separated.extend(others);
     analysis.find(ProblemKind::AddressFamily, &odd, &by, seen, advice);
     // The originator comes last, once the reports that only its own side has made are gone.
     let (originator, rest): (Vec<usize>, Vec<usize>) =

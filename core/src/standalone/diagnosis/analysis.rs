@@ -36,6 +36,8 @@ pub(super) struct Analysis<'e> {
     pub(super) reports: Vec<Report<'e>>,
     /// Members with a current finding, which explains their other symptoms.
     pub(super) blamed: BTreeSet<usize>,
+    /// Members that miss messages because a finding about other members keeps them apart.
+    pub(super) separated: BTreeSet<usize>,
     findings: Vec<Finding>,
 }
 
@@ -70,6 +72,7 @@ impl<'e> Analysis<'e> {
             by_member,
             reports,
             blamed: BTreeSet::new(),
+            separated: BTreeSet::new(),
             findings: Vec::new(),
         }
     }

@@ -84,6 +84,8 @@ fn slow(analysis: &mut Analysis<'_>) {
                 ProblemKind::Unsteady,
                 "Look for `EventMemberFailed` in another agent's log to find the host, and check its network.",
             )
+        } else if analysis.separated.contains(&who) {
+            continue;
         } else {
             seen.push("Its agent did not stall, so it was probably cut off from the network.".into());
             (ProblemKind::Isolated, "Check this host's network cable, interface, routes and firewall.")

@@ -58,6 +58,19 @@ fn clients_that_the_server_considers_failed_are_at_fault_if_they_ping_it_over_tc
 }
 
 #[test]
+fn the_server_is_not_called_isolated_because_it_misses_its_clients() {
+    clients_of(0, 4).edit_report(0, |said| said.health = 7).assert_findings(&[("address-family", "bcd")]);
+}
+
+#[test]
+fn the_advice_names_both_options_unless_the_blamed_side_has_responded() {
+    let advice = |scenario: Scenario| diagnose(&scenario.evidence).findings.remove(0).advice;
+    let guess = advice(clients_of(0, 4));
+    assert!(guess.contains("If you intend to use IPv4, switch a to IPv4 instead."), "{guess}");
+    assert!(!advice(clients_of(3, 4)).contains("instead"));
+}
+
+#[test]
 fn of_two_members_the_one_that_can_connect_is_at_fault() {
     // The client's gossip socket has only IPv4, because it knows its seeds by name.
     clients_of(1, 2).edit_report(0, lacks_ipv6).assert_findings(&[("address-family", "a")]);
