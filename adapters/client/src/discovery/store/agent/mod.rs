@@ -251,8 +251,7 @@ pub fn lock_with_transport(
 impl Store for Agent {
     fn put<'a>(&'a self, instance: &'a Instance, ttl: Duration) -> Boxed<'a, Lease> {
         Box::pin(async move {
-            let _turn = self.writes.take(&self.hosts.current_url(), Some(ttl)).await?;
-            self.register(instance, ttl).await
+            self.writes.run(&self.hosts.current_url(), Some(ttl), self.register(instance, ttl)).await
         })
     }
 
@@ -267,9 +266,11 @@ impl Store for Agent {
     fn remove<'a>(&'a self, lease: &'a Lease) -> Boxed<'a, ()> {
         Box::pin(async {
             let instance_key = InstanceKey::parse(lease.as_str())?;
-            let _turn = self.writes.take(&self.hosts.current_url(), None).await?;
-            let _lane = self.lane(&instance_key.id).await;
-            self.withdraw(&instance_key).await
+            let withdraw = async {
+                let _lane = self.lane(&instance_key.id).await;
+                self.withdraw(&instance_key).await
+            };
+            self.writes.run(&self.hosts.current_url(), None, withdraw).await
         })
     }
 

@@ -200,13 +200,12 @@ fn parts(lease: &Lease) -> Result<(i64, &str), Error> {
 
 impl Store for Etcd {
     fn put<'a>(&'a self, instance: &'a Instance, ttl: Duration) -> Boxed<'a, Lease> {
-        Box::pin(async move {
-            let _turn = self.writes.take(&self.url, Some(ttl)).await?;
+        Box::pin(self.writes.run(&self.url, Some(ttl), async move {
             // Each attempt uses the same lease: a delayed write must not look like another program's.
             let lease = self.grant(instance.registration, ttl).await?;
             let (key, value) = self.layout.write(instance);
             self.write(key, value, lease).await
-        })
+        }))
     }
 
     fn keep<'a>(&'a self, lease: &'a Lease) -> Boxed<'a, ()> {
@@ -218,15 +217,14 @@ impl Store for Etcd {
     }
 
     fn remove<'a>(&'a self, lease: &'a Lease) -> Boxed<'a, ()> {
-        Box::pin(async {
-            let _turn = self.writes.take(&self.url, None).await?;
+        Box::pin(self.writes.run(&self.url, None, async {
             let (id, _) = parts(lease)?;
             if self.writes.are_all_taken() {
                 // The burst itself makes the responses slow, and hedging would multiply it.
                 return self.client.revoke(id).await.map_err(|error| self.error(error));
             }
             self.end(id).await
-        })
+        }))
     }
 
     fn read<'a>(&'a self, service: &'a str, after: Option<Version>) -> Boxed<'a, (Vec<Instance>, Version)> {
