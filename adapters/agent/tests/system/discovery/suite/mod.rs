@@ -119,10 +119,13 @@ async fn patiently<T>(mut send: impl AsyncFnMut() -> Result<T, Error>) -> T {
     }
 }
 
-/// The next event of a watch: `+ID`, `-ID`, `current` or `stale`.
-async fn next(watch: &mut Watch) -> String {
-    let event = timeout(TIMEOUT, watch.next()).await.expect("an event arrives");
-    match event.expect("it goes on").unwrap() {
+async fn next_event(watch: &mut Watch) -> Event {
+    timeout(TIMEOUT, watch.next()).await.expect("an event arrives").expect("it goes on").unwrap()
+}
+
+/// An event as `+ID`, `-ID`, `current` or `stale`.
+fn summarize(event: Event) -> String {
+    match event {
         Event::Up(instance) => format!("+{}", instance.id),
         Event::Down(instance) => format!("-{}", instance.id),
         Event::Current => "current".to_owned(),
@@ -134,11 +137,17 @@ async fn next(watch: &mut Watch) -> String {
     }
 }
 
+async fn next(watch: &mut Watch) -> String {
+    summarize(next_event(watch).await)
+}
+
 /// The first event of a new watch. Its first read also has to connect, and may time out on a busy machine.
 async fn first(watch: &mut Watch) -> String {
-    match next(watch).await {
-        event if event == "stale" => next(watch).await,
-        event => event,
+    let is_timeout =
+        |text: String| ["timed out", "no response within", "in time"].iter().any(|it| text.contains(it));
+    match next_event(watch).await {
+        Event::Stale(error) if is_timeout(error.to_string()) => next(watch).await,
+        event => summarize(event),
     }
 }
 
@@ -327,7 +336,9 @@ pub(crate) async fn a_thousand_come_and_go_past_a_reader_that_never_reads(place:
         timeout(TIMEOUT, registration.accepted()).await.unwrap().unwrap();
     }
     drop(many);
-    until("all are gone", async || reader.view().available().is_empty()).await;
+    for count in (0..1000).step_by(100).rev() {
+        until(&format!("at most {count} are left"), async || reader.view().available().len() <= count).await;
+    }
     until("for all", async || deaf.view().available().is_empty()).await;
     // Only the current state is reported.
     assert_eq!(next(&mut deaf).await, "current");
