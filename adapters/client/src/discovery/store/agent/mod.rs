@@ -35,8 +35,6 @@ use crate::discovery::instance::Instance;
 const PLAIN: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 /// Concurrent requests about instances. Agents limit a client to 200 connections.
 const LANES: usize = 64;
-/// Maximum concurrent registrations and removals.
-const WRITES_MAX: usize = 16;
 /// Error texts that mark a failure as transient, not as a refusal.
 const TRANSIENT_ERRORS: [&str; 4] =
     ["cluster leader", "rpc error", "No known Consul servers", "not be written to disk"];
@@ -86,7 +84,7 @@ impl Agent {
             prefix,
             lock: Lock { holders: 1, session: String::new() },
             lanes: std::array::from_fn(|_| tokio::sync::Mutex::default()),
-            writes: Turns::new(WRITES_MAX),
+            writes: Turns::new(LANES),
             moved: Mutex::default(),
             leading: Mutex::default(),
         }

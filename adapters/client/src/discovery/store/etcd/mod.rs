@@ -40,7 +40,7 @@ const WAIT: Duration = Duration::from_secs(55);
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Maximum concurrent registrations and removals.
-const WRITES_MAX: usize = 16;
+const WRITES_MAX: usize = 32;
 
 /// Instances and elections in etcd.
 pub(crate) struct Etcd {
