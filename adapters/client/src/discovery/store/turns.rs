@@ -1,25 +1,29 @@
 //! Limits how many writes of instances a client sends to its store at the same time.
 //!
 //! Without a limit, a burst of requests to a slow store would all advance at the same pace, time out together and start
-//! over, so that almost none would ever succeed. No fixed limit suits both a busy store and a distant one, so the limit
-//! follows the time that writes take. Heartbeats do not wait here.
+//! over, so that almost none would ever succeed. No fixed limit suits both a busy store and a distant one. Each timeout
+//! therefore lowers the limit, and each response raises it again. A write's duration would be the wrong signal, because
+//! fewer writes do not make a distant store faster. Heartbeats do not wait here.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 use crate::discovery::error::Error;
 
-/// Half of the time that a registration allows for a request. That time is 4 s, or a third of a shorter TTL.
+/// A write waits for at most half of the time that a registration allows for a request. That time is a third of the
+/// TTL, but between 1 and 4 s.
+const WAIT_MIN: Duration = Duration::from_millis(500);
 const WAIT_MAX: Duration = Duration::from_secs(2);
-const INITIAL_LIMIT: usize = 16;
 
 pub(super) struct Turns {
     permits: Semaphore,
     limit_max: usize,
     state: Mutex<State>,
+    /// Each call of [`run`](Self::run) holds a clone.
+    callers: Arc<()>,
 }
 
 struct State {
@@ -29,52 +33,54 @@ struct State {
     outage: Option<Error>,
 }
 
-/// Permission for one write. Dropping it adjusts the limit, also if the write was canceled.
-pub(super) struct Turn<'a> {
+/// Adjusts the limit when it is dropped, because callers time out by dropping their write.
+struct Turn<'a> {
     turns: &'a Turns,
     permit: Option<SemaphorePermit<'a>>,
-    started: Instant,
-    /// The time that remains for a write after the longest wait.
-    budget: Duration,
+    has_response: bool,
 }
 
 impl Turns {
-    pub(super) fn new(limit_max: usize) -> Turns {
-        let limit = INITIAL_LIMIT.min(limit_max);
-        Turns { permits: Semaphore::new(limit), limit_max, state: Mutex::new(State { limit, outage: None }) }
+    pub(super) fn new(limit: usize) -> Turns {
+        let state = Mutex::new(State { limit, outage: None });
+        Turns { permits: Semaphore::new(limit), limit_max: limit, state, callers: Arc::default() }
     }
 
-    /// Waits for a turn. `ttl` is that of the registration, if it is known.
+    /// Waits for a turn that does not change the limit. `ttl` is that of the registration, if it is known.
     ///
     /// # Errors
     /// The turn would come so late that the request would time out while the store works on it.
-    pub(super) async fn take(&self, store: &str, ttl: Option<Duration>) -> Result<Turn<'_>, Error> {
-        let wait = ttl.map_or(WAIT_MAX, |ttl| WAIT_MAX.min(ttl / 6));
-        let Ok(Ok(permit)) = timeout(wait, self.permits.acquire()).await else {
-            let outage = self.state().outage.clone();
-            return Err(outage.unwrap_or_else(|| {
-                Error::unreachable(store, "timed out waiting for its responses to earlier requests")
-            }));
-        };
-        Ok(Turn { turns: self, permit: Some(permit), started: Instant::now(), budget: wait })
+    pub(super) async fn take(
+        &self,
+        store: &str,
+        ttl: Option<Duration>,
+    ) -> Result<SemaphorePermit<'_>, Error> {
+        let wait = ttl.map_or(WAIT_MAX, |ttl| (ttl / 6).clamp(WAIT_MIN, WAIT_MAX));
+        let late = || Error::unreachable(store, "timed out waiting for its responses to earlier requests");
+        let permit = timeout(wait, self.permits.acquire()).await.ok().and_then(Result::ok);
+        permit.ok_or_else(|| self.state().outage.clone().unwrap_or_else(late))
     }
 
-    /// Runs a write in its turn. Fails as [`take`](Self::take) does.
+    /// Runs a write in its turn, and adjusts the limit. Fails as [`take`](Self::take) does.
     pub(super) async fn run<T>(
         &self,
         store: &str,
         ttl: Option<Duration>,
         write: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, Error> {
-        let _turn = self.take(store, ttl).await?;
+        let _caller = Arc::clone(&self.callers);
+        let permit = Some(self.take(store, ttl).await?);
+        let mut turn = Turn { turns: self, permit, has_response: false };
         let result = write.await;
-        self.state().outage =
-            result.as_ref().err().filter(|it| matches!(it, Error::Unreachable { .. })).cloned();
+        let outage = result.as_ref().err().filter(|it| matches!(it, Error::Unreachable { .. }));
+        turn.has_response = outage.is_none();
+        self.state().outage = outage.cloned();
         result
     }
 
-    pub(super) fn are_all_taken(&self) -> bool {
-        self.permits.available_permits() == 0
+    /// The number of writes that are running or waiting in [`run`](Self::run).
+    pub(super) fn pending(&self) -> usize {
+        Arc::strong_count(&self.callers) - 1
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -84,13 +90,13 @@ impl Turns {
 
 impl Drop for Turn<'_> {
     fn drop(&mut self) {
-        let (took, mut state) = (self.started.elapsed(), self.turns.state());
-        // The limit can double before the longer queue shows in a write's time, so the two thresholds are far apart.
-        if took < self.budget / 4 && state.limit < self.turns.limit_max {
-            state.limit += 1;
-            self.turns.permits.add_permits(1);
-        } else if took > self.budget * 3 / 4
-            && state.limit > 1
+        let mut state = self.turns.state();
+        if self.has_response {
+            if state.limit < self.turns.limit_max {
+                state.limit += 1;
+                self.turns.permits.add_permits(1);
+            }
+        } else if state.limit > 1
             && let Some(permit) = self.permit.take()
         {
             state.limit -= 1;
@@ -104,6 +110,24 @@ mod tests {
     use tokio::time::sleep;
 
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_limit_falls_with_timeouts_and_recovers_even_if_responses_are_slow() {
+        let turns = Turns::new(8);
+        let write = |time| {
+            let write = turns.run("etcd", None, async move {
+                sleep(time).await;
+                Ok(())
+            });
+            timeout(2 * WAIT_MAX, write)
+        };
+        for (time, limit) in [(3 * WAIT_MAX, 1), (WAIT_MAX, 8)] {
+            for _ in 0..20 {
+                assert_eq!(write(time).await.is_ok(), time == WAIT_MAX);
+            }
+            assert_eq!((turns.permits.available_permits(), turns.pending()), (limit, 0));
+        }
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_write_that_gets_no_turn_reports_an_outage_until_it_has_ended() {

@@ -72,8 +72,9 @@ async fn instances_come_and_go_at_the_pace_of_a_busy_agent() {
         let request_time = Duration::from_millis(millis);
         let agent =
             SlowAgent { request_time, round_trip: Duration::ZERO, busy_until: Mutex::new(Instant::now()) };
-        // A write takes two requests. The rest allows for the first round, which may be lost, and for the backoff.
-        let time_max = request_time * 2 * (instances * 5 / 4 + 16) + Duration::from_secs(5);
+        // A write takes two requests. While the limit oscillates, about half of the writes time out, and so does the
+        // first round of 64.
+        let time_max = request_time * 2 * (3 * instances + 128);
         come_and_go(agent, instances, Duration::from_secs(3600), time_max).await;
     }
 }

@@ -41,6 +41,8 @@ const PAUSE: Duration = Duration::from_millis(50);
 
 /// Maximum concurrent registrations and removals.
 const WRITES_MAX: usize = 32;
+/// Removals are hedged only while at most this many writes are pending.
+const HEDGED_REMOVALS_MAX: usize = 8;
 
 /// Instances and elections in etcd.
 pub(crate) struct Etcd {
@@ -219,7 +221,7 @@ impl Store for Etcd {
     fn remove<'a>(&'a self, lease: &'a Lease) -> Boxed<'a, ()> {
         Box::pin(self.writes.run(&self.url, None, async {
             let (id, _) = parts(lease)?;
-            if self.writes.are_all_taken() {
+            if self.writes.pending() > HEDGED_REMOVALS_MAX {
                 // The burst itself makes the responses slow, and hedging would multiply it.
                 return self.client.revoke(id).await.map_err(|error| self.error(error));
             }
